@@ -17,12 +17,12 @@ const stamp = '.built';
 const next = join(dist, `.next-${process.pid}`);
 
 /** Texts of the workers by name, which the bundles carry in place of `src/host/worker-texts.ts`. */
-const workerTexts = {};
+const embeddedWorkerSources = {};
 const workersPlugin = {
   name: 'worker-texts',
   setup(b) {
     b.onLoad({ filter: /[/\\]host[/\\]worker-texts\.ts$/ }, () => ({
-      contents: `export const workerTexts=${JSON.stringify(workerTexts)};export const workerFile=(name)=>{throw new Error('no worker '+name)}`,
+      contents: `export const embeddedWorkerSources=${JSON.stringify(embeddedWorkerSources)};export const workerFileUrl=(name)=>{throw new Error('no worker '+name)}`,
       loader: 'js',
     }));
   },
@@ -89,7 +89,7 @@ async function buildWorkers() {
     banner: { js: bundleUrl },
   });
   for (const file of readdirSync(join(next, 'workers')))
-    workerTexts[file.replace(/\.cjs$/, '')] = readFileSync(join(next, 'workers', file), 'utf8');
+    embeddedWorkerSources[file.replace(/\.cjs$/, '')] = readFileSync(join(next, 'workers', file), 'utf8');
 }
 
 /**

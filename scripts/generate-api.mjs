@@ -227,7 +227,7 @@ function emitPackage(root, pkg) {
         .map((f) => `${camel(f.name)}: ${f.repeated ? '[]' : f.partOf || kindOf(f) === 'message' ? 'undefined' : zero[kindOf(f)]}`)
         .join(', ');
       // Bundles leave out a call that is marked pure when nothing uses its result.
-      body += `export const ${name}: Codec<${name}> = /* @__PURE__ */ codec<${name}>({\n  typeName: '${full(t)}',\n`;
+      body += `export const ${name}: ProtoCodec<${name}> = /* @__PURE__ */ createProtoCodec<${name}>({\n  typeName: '${full(t)}',\n`;
       body += `  create() { return { ${defaults} }; },\n`;
       body += `  write(m, w) {\n`;
       if (!fields.length) body += '    void m; void w;\n';
@@ -279,7 +279,7 @@ function emitPackage(root, pkg) {
     }
   });
   let head = '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
-  head += `import { codec, type Codec } from '../proto-io.ts';\n`;
+  head += `import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';\n`;
   for (const p of [...packages, ...sideFiles.keys()]) {
     const values = valueImports.get(p) ?? new Set();
     const types = [...(imports.get(p) ?? [])].filter((n) => !values.has(n));
@@ -293,7 +293,7 @@ function emitPackage(root, pkg) {
       .join(', ')
       .replace(/(\w+) as \1/g, '$1')} } from '../../raft/types.ts';\n`;
     // A codec and its type share a name; the raft room's types are re-exported under the codec's.
-    body = body.replace(/export const (\w+): Codec<\1>/g, 'export const $1Codec: Codec<$1>');
+    body = body.replace(/export const (\w+): ProtoCodec<\1>/g, 'export const $1Codec: ProtoCodec<$1>');
     body = body.replace(/\b(\w+)\.(write|read|create)\(/g, (m0, n, op) => (raftTypes.has(n) ? `${n}Codec.${op}(` : m0));
   }
   // Other packages that use raft types name the codec likewise.
@@ -327,15 +327,15 @@ function emitService(service, use) {
 
 function emitMethods(root) {
   let out = '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
-  out += "import type { Codec } from '../proto-io.ts';\n";
+  out += "import type { ProtoCodec } from '../proto-io.ts';\n";
   const used = new Map();
   let body = `/** One RPC: its gRPC path, codecs, which sides stream, and its JSON gateway path ('' where it has none). */
 export interface MethodDef<Req = unknown, Res = unknown> {
   readonly path: string;
   readonly service: string;
   readonly name: string;
-  readonly request: Codec<Req>;
-  readonly response: Codec<Res>;
+  readonly request: ProtoCodec<Req>;
+  readonly response: ProtoCodec<Res>;
   readonly requestStream: boolean;
   readonly responseStream: boolean;
   readonly httpPath: string;

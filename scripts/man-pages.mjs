@@ -28,12 +28,12 @@ export async function manPages() {
           // What runs is of no interest here.
           name: 'no-work',
           setup: (b) =>
-            b.onResolve({ filter: /^\.\/(offline|certificates|serve|rehearsal)\.ts$/ }, () => ({ path: 'no-work', external: true })),
+            b.onResolve({ filter: /\/(offline|certificates|serve|test-restore)\.ts$/ }, () => ({ path: 'no-work', external: true })),
         },
       ],
     });
-    const { pages } = createRequire(import.meta.url)(outfile);
-    return pages();
+    const { renderManPages } = createRequire(import.meta.url)(outfile);
+    return renderManPages();
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }

@@ -5,4 +5,4 @@
  * many revisions as one message. To send and receive a message for each change takes both sides
  * more CPU time than the events themselves.
  */
-export const gatherMetadata = 'tsetcd-gather-ms';
+export const watchBatchDelayMetadataKey = 'tsetcd-gather-ms';

@@ -1,8 +1,8 @@
 /** The interface of apply, which turns a committed request into a state change and an answer. */
 import type { InternalRaftRequest } from './gen/etcdserverpb.ts';
-import type { Init } from './proto-io.ts';
+import type { MessageInit } from './proto-io.ts';
 import type { Status } from './status.ts';
-import type { Span } from '../base/trace.ts';
+import type { TraceSpan } from '../base/trace.ts';
 
 /**
  * The answer to an applied request, encoded except for its header, which the service adds (cluster
@@ -30,11 +30,11 @@ export interface AuthInfo {
  * Called once at the end of a proposal. An object rather than a function, so that a call object can
  * be used directly.
  */
-export interface Completion {
+export interface ProposalCallback {
   /** The span of the request's work, if its call is traced. */
-  readonly span?: Span | undefined;
+  readonly span?: TraceSpan | undefined;
   complete(error: Status | undefined, result: ApplyResult | undefined): void;
 }
 
 /** The requests that can be proposed. Exactly one field besides `header` and `ID` is set. */
-export type RaftRequest = Init<InternalRaftRequest>;
+export type RaftRequest = MessageInit<InternalRaftRequest>;

@@ -12,37 +12,37 @@ import { varintSize, writeBigVarint, writeVarint } from '../base/varint.ts';
  * Deepest nesting of messages that a decoder accepts. Go's limit is 10,000; transactions may nest
  * by max-txn-ops, 128 by default.
  */
-export const recursionDepthMax = 1000;
+export const protoNestingDepthMax = 1000;
 
 /** A malformed protobuf body. The transport answers it with Internal, as grpc-go does. */
-export class DecodeError extends Error {
+export class ProtoDecodeError extends Error {
   readonly code = 'decode';
 }
 
 /** What a caller may pass to an encoder: any subset of the fields, at every level. */
-export type Init<T> = T extends Uint8Array | bigint | number | string | boolean | undefined
+export type MessageInit<T> = T extends Uint8Array | bigint | number | string | boolean | undefined
   ? T
   : T extends readonly (infer U)[]
-    ? readonly Init<U>[]
-    : { readonly [K in keyof T]?: Init<T[K]> | undefined };
+    ? readonly MessageInit<U>[]
+    : { readonly [K in keyof T]?: MessageInit<T[K]> | undefined };
 
 /** Encodes and decodes one message type. */
-export interface Codec<T> {
+export interface ProtoCodec<T> {
   /** Full name, such as `etcdserverpb.RangeRequest`. */
   readonly typeName: string;
   /** A message with every field at its default. */
   create(): T;
   /** Missing and `undefined` fields have their default value. The caller owns the result. */
-  encode(message: Init<T>): Uint8Array;
+  encode(message: MessageInit<T>): Uint8Array;
   /** Appends the message body (no tag, no length) to `w`. */
-  write(message: Init<T>, w: Writer): void;
+  write(message: MessageInit<T>, w: ProtoWriter): void;
   /**
    * Decodes a message. Its `bytes` fields are views of `body`, which must not be changed
    * afterwards.
-   * @throws DecodeError
+   * @throws ProtoDecodeError
    */
   decode(body: Uint8Array): T;
-  read(r: Reader, end: number): T;
+  read(r: ProtoReader, end: number): T;
 }
 
 const utf8Strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -51,7 +51,7 @@ const two32 = 4294967296;
 const writerBytes = 256;
 
 /** A growing output buffer. `reset` makes it reusable; `finish` returns a copy of the content. */
-export class Writer {
+export class ProtoWriter {
   buf: Buffer;
   pos = 0;
 
@@ -159,20 +159,20 @@ export class Writer {
   }
 }
 
-const words = new DataView(new ArrayBuffer(8));
+const uint64Scratch = new DataView(new ArrayBuffer(8));
 
 /**
  * Combines two unsigned 32-bit halves to one integer. Using memory creates one BigInt, arithmetic
  * would create four.
  */
-export function uint64Of(high: number, low: number): bigint {
-  words.setUint32(0, high);
-  words.setUint32(4, low);
-  return words.getBigUint64(0);
+export function uint64FromHalves(high: number, low: number): bigint {
+  uint64Scratch.setUint32(0, high);
+  uint64Scratch.setUint32(4, low);
+  return uint64Scratch.getBigUint64(0);
 }
 
 /** Reads the fields of one message body. Never reads beyond the end of the buffer. */
-export class Reader {
+export class ProtoReader {
   readonly buf: Uint8Array;
   pos = 0;
   depth = 0;
@@ -186,7 +186,7 @@ export class Reader {
     const b = this.buf;
     let p = this.pos;
     let byte = b[p++];
-    if (byte === undefined) throw new DecodeError('unexpected EOF');
+    if (byte === undefined) throw new ProtoDecodeError('unexpected EOF');
     if (byte < 128) {
       this.pos = p;
       return byte;
@@ -194,7 +194,7 @@ export class Reader {
     let v = byte & 127;
     for (let shift = 7; shift < 70; shift += 7) {
       byte = b[p++];
-      if (byte === undefined) throw new DecodeError('unexpected EOF');
+      if (byte === undefined) throw new ProtoDecodeError('unexpected EOF');
       // Five bytes hold 32 bits.
       if (shift < 35) v |= (byte & 127) << shift;
       if (byte < 128) {
@@ -203,7 +203,7 @@ export class Reader {
         return v >>> 0;
       }
     }
-    throw new DecodeError('variable length integer overflow');
+    throw new ProtoDecodeError('variable length integer overflow');
   }
 
   #lo = 0;
@@ -215,7 +215,7 @@ export class Reader {
     let hi = 0;
     for (let i = 0; ; i++) {
       const byte = b[this.pos++];
-      if (byte === undefined) throw new DecodeError('unexpected EOF');
+      if (byte === undefined) throw new ProtoDecodeError('unexpected EOF');
       const v = byte & 127;
       if (i < 4) lo |= v << (7 * i);
       else if (i === 4) {
@@ -232,7 +232,7 @@ export class Reader {
         return;
       }
     }
-    throw new DecodeError('variable length integer overflow');
+    throw new ProtoDecodeError('variable length integer overflow');
   }
 
   /** A signed counter; saturates at ±(2^53 − 1). */
@@ -264,7 +264,7 @@ export class Reader {
       return 0n;
     }
     this.#split64();
-    return uint64Of(this.#hi, this.#lo);
+    return uint64FromHalves(this.#hi, this.#lo);
   }
 
   bigInt64(): bigint {
@@ -310,7 +310,7 @@ export class Reader {
     try {
       return utf8Strict.decode(v);
     } catch {
-      throw new DecodeError('string field contains invalid UTF-8');
+      throw new ProtoDecodeError('string field contains invalid UTF-8');
     }
   }
 
@@ -318,22 +318,22 @@ export class Reader {
   messageEnd(): number {
     const length = this.varint32();
     const end = this.pos + length;
-    if (end > this.buf.length) throw new DecodeError('unexpected EOF');
+    if (end > this.buf.length) throw new ProtoDecodeError('unexpected EOF');
     return end;
   }
 
   enter(): void {
-    if (++this.depth > recursionDepthMax) throw new DecodeError('message nesting too deep');
+    if (++this.depth > protoNestingDepthMax) throw new ProtoDecodeError('message nesting too deep');
   }
 
   leave(pos: number, end: number): void {
     this.depth--;
-    if (pos !== end) throw new DecodeError('field runs past the end of its message');
+    if (pos !== end) throw new ProtoDecodeError('field runs past the end of its message');
   }
 
   /** Skips one field whose tag was just read. */
   skip(tag: number): void {
-    if (tag >>> 3 === 0) throw new DecodeError('invalid field number');
+    if (tag >>> 3 === 0) throw new ProtoDecodeError('invalid field number');
     switch (tag & 7) {
       case 0:
         this.#split64();
@@ -349,7 +349,7 @@ export class Reader {
         for (;;) {
           const inner = this.varint32();
           if ((inner & 7) === 4) {
-            if (inner >>> 3 !== tag >>> 3) throw new DecodeError('mismatching end group marker');
+            if (inner >>> 3 !== tag >>> 3) throw new ProtoDecodeError('mismatching end group marker');
             break;
           }
           this.skip(inner);
@@ -361,30 +361,30 @@ export class Reader {
         this.#advance(4);
         return;
       default:
-        throw new DecodeError('invalid wire type');
+        throw new ProtoDecodeError('invalid wire type');
     }
   }
 
   #advance(n: number): void {
     this.pos += n;
-    if (this.pos > this.buf.length) throw new DecodeError('unexpected EOF');
+    if (this.pos > this.buf.length) throw new ProtoDecodeError('unexpected EOF');
   }
 }
 
 /**
- * The writer that `Codec.encode` reuses; undefined while in use, so that a nested call gets its
+ * The writer that `ProtoCodec.encode` reuses; undefined while in use, so that a nested call gets its
  * own.
  */
-let scratch: Writer | undefined;
+let scratch: ProtoWriter | undefined;
 const scratchBytesMax = 1 << 20;
 
 /** Completes a codec with `encode` and `decode`. */
-export function codec<T>(parts: Omit<Codec<T>, 'encode' | 'decode'>): Codec<T> {
-  return { ...parts, encode: (message) => encodeWith(parts, message), decode: (body) => parts.read(new Reader(body), body.length) };
+export function createProtoCodec<T>(parts: Omit<ProtoCodec<T>, 'encode' | 'decode'>): ProtoCodec<T> {
+  return { ...parts, encode: (message) => encodeWith(parts, message), decode: (body) => parts.read(new ProtoReader(body), body.length) };
 }
 
-function encodeWith<T>(parts: Pick<Codec<T>, 'write'>, message: Init<T>): Uint8Array {
-  const w = scratch ?? new Writer();
+function encodeWith<T>(parts: Pick<ProtoCodec<T>, 'write'>, message: MessageInit<T>): Uint8Array {
+  const w = scratch ?? new ProtoWriter();
   scratch = undefined;
   w.reset();
   parts.write(message, w);

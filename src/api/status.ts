@@ -2,7 +2,7 @@
  * gRPC status codes, and the table of all etcd errors. Source: etcd 3.7.1 `api/v3rpc/rpctypes`,
  * with name, code and text.
  */
-import { knowCopies } from '../base/copies.ts';
+import { enableCrossCopyInstanceof } from '../base/copies.ts';
 
 /** gRPC's status codes. */
 export const Code = {
@@ -29,7 +29,7 @@ export type Code = (typeof Code)[keyof typeof Code];
 const codeNames = Object.keys(Code);
 
 /** A code's name as Go spells it, such as `NotFound`, for logs and metrics. */
-export function codeName(code: number): string {
+export function grpcCodeName(code: number): string {
   return codeNames[code] ?? `Code(${code})`;
 }
 
@@ -42,8 +42,8 @@ export interface Status {
 }
 
 /** Formats a status like Go: `rpc error: code = NotFound desc = …`. */
-export function statusText({ code, message }: Status): string {
-  return `rpc error: code = ${codeName(code)} desc = ${message}`;
+export function formatGrpcStatus({ code, message }: Status): string {
+  return `rpc error: code = ${grpcCodeName(code)} desc = ${message}`;
 }
 
 /**
@@ -52,7 +52,7 @@ export function statusText({ code, message }: Status): string {
  */
 export class RpcError extends Error {
   static {
-    knowCopies(this, 'RpcError');
+    enableCrossCopyInstanceof(this, 'RpcError');
   }
 
   /** One of `Code`. */

@@ -17,14 +17,14 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
-const halfCharacter = /[\ud800-\udfff]/;
+const surrogatePattern = /[\ud800-\udfff]/;
 
 /**
  * Sorts texts by their UTF-8 bytes, as Go does. The order of JavaScript is the same, and much
  * faster, unless a character lies beyond U+FFFF.
  */
-export function sortTexts(texts: string[]): string[] {
-  return texts.some((text) => halfCharacter.test(text)) ? texts.sort((a, b) => compareBytes(utf8(a), utf8(b))) : texts.sort();
+export function sortStringsByUtf8(texts: string[]): string[] {
+  return texts.some((text) => surrogatePattern.test(text)) ? texts.sort((a, b) => compareBytes(utf8Bytes(a), utf8Bytes(b))) : texts.sort();
 }
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
@@ -37,15 +37,15 @@ export function asBuffer(b: Uint8Array): Buffer {
 }
 
 /** Converts each byte to one character, for use as a map key. */
-export function latin1(b: Uint8Array): string {
+export function bytesToLatin1(b: Uint8Array): string {
   return asBuffer(b).latin1Slice(0, b.length);
 }
 
-export function fromLatin1(s: string): Uint8Array {
+export function latin1ToBytes(s: string): Uint8Array {
   return Buffer.from(s, 'latin1');
 }
 
-export function utf8(s: string): Uint8Array {
+export function utf8Bytes(s: string): Uint8Array {
   return Buffer.from(s, 'utf8');
 }
 
@@ -78,7 +78,7 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
 }
 
 /** Whether a range end means "no upper bound": a single zero byte, as in etcd. */
-export function isOpenEnd(rangeEnd: Uint8Array): boolean {
+export function isUnboundedRangeEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 

@@ -9,9 +9,9 @@
  * accepts them.
  */
 import type { X509Certificate } from 'node:crypto';
-import { derChildren, derValueAt, type DerValue } from './der.ts';
+import { parseDerChildren, parseDerValue, type DerValue } from './der.ts';
 
-export type ChainUsage = 'server' | 'client';
+export type CertificateUsage = 'server' | 'client';
 
 /**
  * Maximum number of signatures that are checked for one certificate. Go's 100 would block the
@@ -32,12 +32,12 @@ const oid = {
   policies: '551d20',
   pss: '2a864886f70d01010a',
 } as const;
-const usageOids: Readonly<Record<ChainUsage, string>> = { server: '2b06010505070301', client: '2b06010505070302' };
+const usageOids: Readonly<Record<CertificateUsage, string>> = { server: '2b06010505070301', client: '2b06010505070302' };
 /**
  * Signature algorithms that Go accepts: SHA-2 with RSA or ECDSA, and Ed25519. For RSA-PSS, the hash
  * is in the parameters.
  */
-const soundSignatures: ReadonlySet<string> = new Set([
+const acceptedSignatureOids: ReadonlySet<string> = new Set([
   '2a864886f70d01010b',
   '2a864886f70d01010c',
   '2a864886f70d01010d',
@@ -47,7 +47,7 @@ const soundSignatures: ReadonlySet<string> = new Set([
   '2b6570',
 ]);
 /** SHA-256, -384 or -512 in the parameters of RSA-PSS. */
-const soundHash = /6086480165030402(?:01|02|03)/;
+const acceptedPssHash = /6086480165030402(?:01|02|03)/;
 const oidTag = 0x06;
 const booleanTag = 0x01;
 const integerTag = 0x02;
@@ -58,7 +58,7 @@ const versionTag = 0xa0;
 const certSignBit = 0x04;
 
 /** A certificate, with the fields that matter for a chain. */
-export interface ChainLink {
+export interface ChainCertificate {
   readonly certificate: X509Certificate;
   /** The names in DER, as hexadecimal. */
   readonly subject: string;
@@ -85,12 +85,12 @@ const chainError = {
 } as const;
 
 /** Undefined when the certificate's DER is malformed. */
-export function chainLink(certificate: X509Certificate): ChainLink | undefined {
+export function parseChainCertificate(certificate: X509Certificate): ChainCertificate | undefined {
   const der = certificate.raw;
-  const inner = (v: Pick<DerValue, 'from' | 'to'> | undefined): DerValue[] => (v === undefined ? [] : (derChildren(der, v) ?? []));
+  const inner = (v: Pick<DerValue, 'from' | 'to'> | undefined): DerValue[] => (v === undefined ? [] : (parseDerChildren(der, v) ?? []));
   const hex = (v: DerValue | undefined): string => (v === undefined ? '' : der.toString('hex', v.start, v.to));
   const content = (v: DerValue | undefined): string => (v === undefined ? '' : der.toString('hex', v.from, v.to));
-  const [body, algorithm] = inner(derValueAt(der, 0, der.length));
+  const [body, algorithm] = inner(parseDerValue(der, 0, der.length));
   const fields = inner(body);
   // The fields are: optional version, serial number, algorithm, issuer, validity, subject, key,
   // extensions.
@@ -106,7 +106,7 @@ export function chainLink(certificate: X509Certificate): ChainLink | undefined {
     const octets = parts.at(-1);
     if (parts[0]?.tag !== oidTag || octets === undefined) return undefined;
     // Private extensions may have any content.
-    const value = derValueAt(der, octets.from, octets.to) ?? { ...octets, from: octets.to };
+    const value = parseDerValue(der, octets.from, octets.to) ?? { ...octets, from: octets.to };
     switch (content(parts[0])) {
       case oid.basicConstraints: {
         const items = inner(value);
@@ -136,7 +136,7 @@ export function chainLink(certificate: X509Certificate): ChainLink | undefined {
     certificate,
     subject: hex(subject),
     issuer: hex(issuer),
-    soundSignature: soundSignatures.has(kind) || (kind === oid.pss && soundHash.test(content(algorithm))),
+    soundSignature: acceptedSignatureOids.has(kind) || (kind === oid.pss && acceptedPssHash.test(content(algorithm))),
     signs: signs && mayBeAuthority,
     pathMax,
     usages,
@@ -151,11 +151,11 @@ export function chainLink(certificate: X509Certificate): ChainLink | undefined {
  * certificate itself.
  */
 export class TrustedCertificates {
-  readonly #bySubject = new Map<string, ChainLink[]>();
+  readonly #bySubject = new Map<string, ChainCertificate[]>();
 
   constructor(certificates: readonly X509Certificate[]) {
     for (const certificate of certificates) {
-      const link = chainLink(certificate);
+      const link = parseChainCertificate(certificate);
       if (link === undefined) continue;
       const same = this.#bySubject.get(link.subject);
       if (same === undefined) this.#bySubject.set(link.subject, [link]);
@@ -171,33 +171,33 @@ export class TrustedCertificates {
   fault(
     leaf: X509Certificate,
     presented: readonly X509Certificate[],
-    how: { readonly usage: ChainUsage; readonly nowMs: number },
+    how: { readonly usage: CertificateUsage; readonly nowMs: number },
   ): string | undefined {
-    const first = chainLink(leaf);
+    const first = parseChainCertificate(leaf);
     if (first === undefined) return chainError.broken;
-    const own = unusable(first, how);
+    const own = whyUnusable(first, how);
     if (own !== undefined) return own;
     if (this.#bySubject.get(first.subject)?.some((t) => t.certificate.raw.equals(leaf.raw)) === true) return undefined;
     if (!first.soundSignature) return chainError.signature;
-    const between = presented.flatMap((c) => (c.raw.equals(leaf.raw) ? [] : (chainLink(c) ?? [])));
-    return new Search(this.#bySubject, between, how).up(first, new Set());
+    const between = presented.flatMap((c) => (c.raw.equals(leaf.raw) ? [] : (parseChainCertificate(c) ?? [])));
+    return new ChainSearch(this.#bySubject, between, how).up(first, new Set());
   }
 }
 
 /** Searches a chain from a certificate to a trusted one. */
-class Search {
-  readonly #trusted: ReadonlyMap<string, readonly ChainLink[]>;
-  readonly #between: readonly ChainLink[];
-  readonly #how: { readonly usage: ChainUsage; readonly nowMs: number };
+class ChainSearch {
+  readonly #trusted: ReadonlyMap<string, readonly ChainCertificate[]>;
+  readonly #intermediates: readonly ChainCertificate[];
+  readonly #how: { readonly usage: CertificateUsage; readonly nowMs: number };
   #signatures = 0;
 
   constructor(
-    trusted: ReadonlyMap<string, readonly ChainLink[]>,
-    between: readonly ChainLink[],
-    how: { readonly usage: ChainUsage; readonly nowMs: number },
+    trusted: ReadonlyMap<string, readonly ChainCertificate[]>,
+    between: readonly ChainCertificate[],
+    how: { readonly usage: CertificateUsage; readonly nowMs: number },
   ) {
     this.#trusted = trusted;
-    this.#between = between;
+    this.#intermediates = between;
     this.#how = how;
   }
 
@@ -205,17 +205,17 @@ class Search {
    * Why no chain from `at` ends at a trusted certificate; undefined when there is one.
    * @param below  the authorities already in the chain
    */
-  up(at: ChainLink, below: ReadonlySet<ChainLink>): string | undefined {
+  up(at: ChainCertificate, below: ReadonlySet<ChainCertificate>): string | undefined {
     let fault: string = chainError.unknown;
-    const tryOne = (authority: ChainLink): boolean => {
-      if (!authority.signs || below.size > authority.pathMax || below.has(authority) || !this.#signed(authority, at)) return false;
-      const wrong = unusable(authority, this.#how);
+    const tryOne = (authority: ChainCertificate): boolean => {
+      if (!authority.signs || below.size > authority.pathMax || below.has(authority) || !this.#isSignedBy(authority, at)) return false;
+      const wrong = whyUnusable(authority, this.#how);
       if (wrong !== undefined) fault = wrong;
       return wrong === undefined;
     };
     for (const authority of this.#trusted.get(at.issuer) ?? []) if (tryOne(authority)) return undefined;
     if (below.size >= depthMax) return fault;
-    for (const authority of this.#between) {
+    for (const authority of this.#intermediates) {
       if (authority.subject !== at.issuer || !authority.soundSignature || !tryOne(authority)) continue;
       const above = this.up(authority, new Set([...below, authority]));
       if (above === undefined) return undefined;
@@ -224,7 +224,7 @@ class Search {
     return fault;
   }
 
-  #signed(authority: ChainLink, of: ChainLink): boolean {
+  #isSignedBy(authority: ChainCertificate, of: ChainCertificate): boolean {
     if (this.#signatures++ >= signaturesMax) return false;
     try {
       return of.certificate.verify(authority.certificate.publicKey);
@@ -235,24 +235,24 @@ class Search {
 }
 
 /** Why a certificate cannot be used now for this purpose, whoever signed it. */
-function unusable(link: ChainLink, { usage, nowMs }: { readonly usage: ChainUsage; readonly nowMs: number }): string | undefined {
-  if (!(link.notBeforeMs <= nowMs && nowMs <= link.notAfterMs)) return timeFault(link, nowMs);
+function whyUnusable(link: ChainCertificate, { usage, nowMs }: { readonly usage: CertificateUsage; readonly nowMs: number }): string | undefined {
+  if (!(link.notBeforeMs <= nowMs && nowMs <= link.notAfterMs)) return validityErrorText(link, nowMs);
   if (link.unknown) return chainError.extension;
   const { usages } = link;
   return usages.length === 0 || usages.includes(usageOids[usage]) || usages.includes(oid.anyUsage) ? undefined : chainError.usage;
 }
 
-function timeFault({ notBeforeMs, notAfterMs }: Pick<ChainLink, 'notBeforeMs' | 'notAfterMs'>, nowMs: number): string {
+function validityErrorText({ notBeforeMs, notAfterMs }: Pick<ChainCertificate, 'notBeforeMs' | 'notAfterMs'>, nowMs: number): string {
   const [word, bound] = notBeforeMs > nowMs ? ['before', notBeforeMs] : ['after', notAfterMs];
-  return `x509: certificate has expired or is not yet valid: current time ${second(nowMs)} is ${word} ${second(bound)}`;
+  return `x509: certificate has expired or is not yet valid: current time ${formatCertTime(nowMs)} is ${word} ${formatCertTime(bound)}`;
 }
 
-function second(ms: number): string {
+function formatCertTime(ms: number): string {
   return Number.isNaN(ms) ? 'unknown' : new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }
 
 /** Node's names for OpenSSL errors after which Go's rules may still accept the certificate. */
-const seconds: ReadonlySet<string> = new Set([
+const recheckableErrorCodes: ReadonlySet<string> = new Set([
   'INVALID_PURPOSE',
   'UNABLE_TO_GET_ISSUER_CERT',
   'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
@@ -262,21 +262,21 @@ const seconds: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a certificate that OpenSSL refused with `code` should be checked again by Go's rules. */
-export function deservesSecondLook(code: unknown): boolean {
-  return seconds.has(String(code));
+export function shouldReverifyByGoRules(code: unknown): boolean {
+  return recheckableErrorCodes.has(String(code));
 }
 
 /** Go's message for an OpenSSL error, which is given by its name in Node. */
-export function chainWords(code: unknown, certificate: X509Certificate, nowMs: number): string {
+export function opensslErrorToGoText(code: unknown, certificate: X509Certificate, nowMs: number): string {
   const name = String(code);
   if (/EXPIRED|NOT_YET_VALID/.test(name))
-    return timeFault({ notBeforeMs: Date.parse(certificate.validFrom), notAfterMs: Date.parse(certificate.validTo) }, nowMs);
+    return validityErrorText({ notBeforeMs: Date.parse(certificate.validFrom), notAfterMs: Date.parse(certificate.validTo) }, nowMs);
   if (/INVALID_CA|PATH_LENGTH/.test(name)) return 'x509: invalid certificate authority in the chain';
   return chainError.unknown;
 }
 
 /** A peer's certificate with those it sent along. In Node's socket, each refers to the next. */
-export function presentedWith(certificate: X509Certificate): X509Certificate[] {
+export function peerCertificateChain(certificate: X509Certificate): X509Certificate[] {
   const all: X509Certificate[] = [];
   for (let at = certificate.issuerCertificate; at !== undefined && all.length < 2 * depthMax; at = at.issuerCertificate) all.push(at);
   return all;
@@ -286,14 +286,14 @@ export function presentedWith(certificate: X509Certificate): X509Certificate[] {
  * Whether a certificate is valid for a host. Considers only its alternative names, not the common
  * name.
  */
-export function standsFor(certificate: X509Certificate, host: { readonly name: string; readonly isAddress: boolean }): boolean {
+export function isCertValidForHost(certificate: X509Certificate, host: { readonly name: string; readonly isAddress: boolean }): boolean {
   if (host.isAddress) return certificate.checkIP(host.name.replace(/%.*$/, '')) !== undefined;
   return certificate.checkHost(host.name.replace(/\.$/, ''), { subject: 'never', partialWildcards: false }) !== undefined;
 }
 
 /** Go's message for a certificate that is not valid for the host. */
-export function nameFault(certificate: X509Certificate, host: { readonly name: string; readonly isAddress: boolean }): string {
-  const { addresses, hosts } = alternativeNames(certificate.subjectAltName);
+export function hostnameMismatchText(certificate: X509Certificate, host: { readonly name: string; readonly isAddress: boolean }): string {
+  const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
   const names = host.isAddress ? addresses : hosts;
   if (names.length > 0) return `x509: certificate is valid for ${names.join(', ')}, not ${host.name}`;
   if (host.isAddress) return `x509: cannot validate certificate for ${host.name} because it doesn't contain any IP SANs`;
@@ -303,7 +303,7 @@ export function nameFault(certificate: X509Certificate, host: { readonly name: s
 }
 
 /** Parses Node's text, such as `DNS:a, IP Address:1.2.3.4`, in which unusual names are quoted. */
-export function alternativeNames(text: string | undefined): { readonly addresses: readonly string[]; readonly hosts: readonly string[] } {
+export function parseSubjectAltNames(text: string | undefined): { readonly addresses: readonly string[]; readonly hosts: readonly string[] } {
   const addresses: string[] = [];
   const hosts: string[] = [];
   for (const m of (text ?? '').matchAll(/(DNS|IP Address):("(?:[^"\\]|\\.)*"|[^,]*)/g)) {

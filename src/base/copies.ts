@@ -3,7 +3,7 @@
  * part of the package and require another, and a test runner may load it again for each file. Call
  * this in a static block.
  */
-export function knowCopies(type: { readonly prototype: object }, name: string): void {
+export function enableCrossCopyInstanceof(type: { readonly prototype: object }, name: string): void {
   const mark = Symbol.for(`tsetcd.${name}`);
   Object.defineProperty(type.prototype, mark, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {

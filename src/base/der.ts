@@ -10,7 +10,7 @@ export interface DerValue {
 }
 
 /** The value at `at`, which must end at or before `end`; undefined when it is malformed. */
-export function derValueAt(der: Buffer, at: number, end: number): DerValue | undefined {
+export function parseDerValue(der: Buffer, at: number, end: number): DerValue | undefined {
   const tag = der[at];
   const first = der[at + 1];
   if (tag === undefined || first === undefined || at + 2 > end || (tag & 0x1f) === 0x1f) return undefined;
@@ -26,10 +26,10 @@ export function derValueAt(der: Buffer, at: number, end: number): DerValue | und
 }
 
 /** All values inside another one; undefined when one is malformed. */
-export function derChildren(der: Buffer, parent: Pick<DerValue, 'from' | 'to'>): DerValue[] | undefined {
+export function parseDerChildren(der: Buffer, parent: Pick<DerValue, 'from' | 'to'>): DerValue[] | undefined {
   const out: DerValue[] = [];
   for (let at = parent.from; at < parent.to;) {
-    const value = derValueAt(der, at, parent.to);
+    const value = parseDerValue(der, at, parent.to);
     if (value === undefined) return undefined;
     out.push(value);
     at = value.to;

@@ -10,7 +10,7 @@
 export interface Disk {
   /** Also creates missing parents, each with `mode`. */
   mkdir(path: string, mode: number): void;
-  open(path: string, options: OpenOptions): DiskFile;
+  open(path: string, options: FileOpenOptions): DiskFile;
   /** Names in a directory, sorted; throws ENOENT. */
   list(path: string): string[];
   stat(path: string): DiskStat | undefined;
@@ -39,9 +39,9 @@ export interface Disk {
  * Size of a store from which a transfer or a new index keeps its segments out of the system's page
  * cache. The rows of a smaller store are probably there already, and are worth having there.
  */
-export const uncachedBytesMin = 1024 * 1024 * 1024;
+export const pageCacheBypassBytesMin = 1024 * 1024 * 1024;
 
-export interface OpenOptions {
+export interface FileOpenOptions {
   readonly write: boolean;
   readonly create?: boolean;
   /** With `create`: fails with EEXIST when the file exists. */
@@ -91,7 +91,7 @@ export interface DiskLock {
   release(): void;
 }
 
-interface FilePlace {
+interface FilePosition {
   readonly file: DiskFile;
   readonly position: number;
   /** Nobody reads these bytes soon, so the system need not keep them in memory. Only a hint. */
@@ -100,9 +100,9 @@ interface FilePlace {
 
 /** One operation of a job. Its buffers must not be changed until the job is done. */
 export type DiskOp =
-  | ({ readonly kind: 'write'; readonly bytes: Uint8Array } & FilePlace)
+  | ({ readonly kind: 'write'; readonly bytes: Uint8Array } & FilePosition)
   /** Fills `into`, or fails with EIO. Not for urgent threads. */
-  | ({ readonly kind: 'read'; readonly into: Uint8Array } & FilePlace)
+  | ({ readonly kind: 'read'; readonly into: Uint8Array } & FilePosition)
   | { readonly kind: 'sync'; readonly file: DiskFile }
   | { readonly kind: 'truncate'; readonly file: DiskFile; readonly bytes: number }
   | { readonly kind: 'allocate'; readonly file: DiskFile; readonly bytes: number }

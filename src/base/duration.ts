@@ -20,7 +20,7 @@ const nsMax = 9.223372036854775e18;
  * Parses a duration to milliseconds, or returns Go's error message. Every number except `0` needs a
  * unit.
  */
-export function readDuration(text: string): number | string {
+export function parseDurationOrError(text: string): number | string {
   const quoted = JSON.stringify(text);
   const sign = text.startsWith('-') ? -1 : 1;
   let rest = text.replace(/^[+-]/, '');
@@ -43,7 +43,7 @@ export function readDuration(text: string): number | string {
 
 /** Milliseconds, or undefined when the text is no duration. */
 export function parseDuration(text: string): number | undefined {
-  const ms = readDuration(text);
+  const ms = parseDurationOrError(text);
   return typeof ms === 'string' ? undefined : ms;
 }
 

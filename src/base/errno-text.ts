@@ -1,5 +1,5 @@
 /** Go's texts for system errors, which etcd's programs print. */
-const words: Readonly<Record<string, string>> = {
+const errnoTexts: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or directory',
   EACCES: 'permission denied',
   EISDIR: 'is a directory',
@@ -16,5 +16,5 @@ const words: Readonly<Record<string, string>> = {
  * that do not concern files.
  */
 export function errnoText(code: string | undefined): string | undefined {
-  return code === undefined ? undefined : words[code];
+  return code === undefined ? undefined : errnoTexts[code];
 }

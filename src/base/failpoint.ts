@@ -23,7 +23,7 @@ export function setFailpoints(c: FailpointController | undefined): void {
 }
 
 /** Whether any failpoint may be enabled. Lets hot paths avoid creating a closure each time. */
-export function failpointsOn(): boolean {
+export function areFailpointsEnabled(): boolean {
   return controller !== undefined;
 }
 
@@ -33,14 +33,14 @@ export function failpoint(name: string): string | undefined {
 }
 
 /** A failpoint in asynchronous code. */
-export function failpointThen(name: string, next: (value: string | undefined) => void): void {
+export function failpointWithCallback(name: string, next: (value: string | undefined) => void): void {
   if (controller === undefined) next(undefined);
   else controller.pass(name, next);
 }
 
-/** Like `failpointThen`, with a promise that resolves when the code may continue. */
-export function failpointPassed(name: string): Promise<string | undefined> {
+/** Like `failpointWithCallback`, with a promise that resolves when the code may continue. */
+export function awaitFailpoint(name: string): Promise<string | undefined> {
   return new Promise((resolve) => {
-    failpointThen(name, resolve);
+    failpointWithCallback(name, resolve);
   });
 }

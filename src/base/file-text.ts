@@ -2,14 +2,14 @@
 import { isUtf8 } from 'node:buffer';
 
 /** The encoding given by a UTF-16 byte order mark; undefined for all others. */
-export function markedEncoding(head: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+export function detectUtf16Bom(head: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   if (head[0] === 0xff && head[1] === 0xfe) return 'utf-16le';
   return head[0] === 0xfe && head[1] === 0xff ? 'utf-16be' : undefined;
 }
 
 /** Decodes UTF-8, or UTF-16 with a byte order mark, and removes the mark. Invalid bytes become U+FFFD. */
-export function decodeText(bytes: Uint8Array): string {
-  return new TextDecoder(markedEncoding(bytes) ?? 'utf-8').decode(bytes);
+export function decodeTextWithBom(bytes: Uint8Array): string {
+  return new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
 }
 
 /**
@@ -18,16 +18,16 @@ export function decodeText(bytes: Uint8Array): string {
  * @throws TypeError that names the first line which is neither UTF-8 nor UTF-16 with a byte order
  * mark
  */
-export function fileText(bytes: Uint8Array): string {
-  const encoding = markedEncoding(bytes);
-  if (encoding === undefined && !isUtf8(bytes)) throw new TypeError(`invalid UTF-8 in line ${lineOfFault(bytes)}: save the file as UTF-8`);
-  return decodeText(bytes).replace(/\r\n?/g, '\n');
+export function decodeTextFile(bytes: Uint8Array): string {
+  const encoding = detectUtf16Bom(bytes);
+  if (encoding === undefined && !isUtf8(bytes)) throw new TypeError(`invalid UTF-8 in line ${findInvalidUtf8Line(bytes)}: save the file as UTF-8`);
+  return decodeTextWithBom(bytes).replace(/\r\n?/g, '\n');
 }
 
 /**
  * The line of the first invalid byte, counted from 1. Newlines are never part of another character.
  */
-export function lineOfFault(bytes: Uint8Array): number {
+export function findInvalidUtf8Line(bytes: Uint8Array): number {
   let line = 1;
   for (let start = 0; start < bytes.length; line++) {
     const end = bytes.indexOf(10, start);

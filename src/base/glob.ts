@@ -3,15 +3,15 @@
  * `[a-z]` and `[!a-z]` one of a set; `\` escapes the next character. All possible positions in the
  * pattern are tracked at the same time, so that no pattern takes long.
  */
-interface Token {
+interface GlobToken {
   readonly kind: 'one' | 'many';
   readonly takes: (character: string) => boolean;
 }
 
-export function parseGlob(pattern: string): readonly Token[] {
+export function parseGlob(pattern: string): readonly GlobToken[] {
   const characters = [...pattern];
-  const tokens: Token[] = [];
-  const exactly = (wanted: string): Token => ({ kind: 'one', takes: (c) => c === wanted });
+  const tokens: GlobToken[] = [];
+  const exactly = (wanted: string): GlobToken => ({ kind: 'one', takes: (c) => c === wanted });
   for (let i = 0; i < characters.length; i++) {
     const c = characters[i] ?? '';
     if (c === '\\' && i + 1 < characters.length) tokens.push(exactly(characters[++i] ?? ''));
@@ -22,14 +22,14 @@ export function parseGlob(pattern: string): readonly Token[] {
     } else if (c === '*') tokens.push({ kind: 'many', takes: (x) => x !== '/' });
     else if (c === '[' && characters.indexOf(']', i + 2) > 0) {
       const end = characters.indexOf(']', i + 2);
-      tokens.push(setOf(characters.slice(i + 1, end)));
+      tokens.push(parseCharacterClass(characters.slice(i + 1, end)));
       i = end;
     } else tokens.push(exactly(c));
   }
   return tokens;
 }
 
-function setOf(inside: readonly string[]): Token {
+function parseCharacterClass(inside: readonly string[]): GlobToken {
   const not = inside[0] === '!' || inside[0] === '^';
   const members = not ? inside.slice(1) : inside;
   const ranges: (readonly [string, string])[] = [];
@@ -41,8 +41,8 @@ function setOf(inside: readonly string[]): Token {
   return { kind: 'one', takes: (c) => c !== '/' && ranges.some(([from, to]) => from <= c && c <= to) !== not };
 }
 
-export function matchesGlob(tokens: readonly Token[], text: string): boolean {
-  let places = reached(tokens, new Set([0]));
+export function matchesGlob(tokens: readonly GlobToken[], text: string): boolean {
+  let places = expandWildcards(tokens, new Set([0]));
   for (const character of text) {
     const next = new Set<number>();
     for (const place of places) {
@@ -50,19 +50,19 @@ export function matchesGlob(tokens: readonly Token[], text: string): boolean {
       if (token?.takes(character) === true) next.add(token.kind === 'many' ? place : place + 1);
     }
     if (next.size === 0) return false;
-    places = reached(tokens, next);
+    places = expandWildcards(tokens, next);
   }
   return places.has(tokens.length);
 }
 
 /** Adds the positions after `*` and `**`, which may also match nothing. */
-function reached(tokens: readonly Token[], places: Set<number>): Set<number> {
+function expandWildcards(tokens: readonly GlobToken[], places: Set<number>): Set<number> {
   for (const place of places) if (tokens[place]?.kind === 'many') places.add(place + 1);
   return places;
 }
 
 /** The literal beginning of the pattern, with which every match begins. */
-export function globPrefix(pattern: string): string {
+export function globLiteralPrefix(pattern: string): string {
   let out = '';
   for (let i = 0; i < pattern.length; i++) {
     const c = pattern[i] ?? '';

@@ -26,7 +26,7 @@ const escapesInStrings: Readonly<Record<number, string>> = { ...goEscapes, 34: '
 let printableCharacter: RegExp | undefined;
 
 /** Quotes text like Go's `%q`: escapes unprintable characters and bytes that are not UTF-8. */
-export function goQuoted(bytes: Uint8Array): string {
+export function goQuote(bytes: Uint8Array): string {
   const b = asBuffer(bytes);
   let out = '"';
   for (let i = 0; i < b.length;) {
@@ -37,7 +37,7 @@ export function goQuoted(bytes: Uint8Array): string {
       i++;
       continue;
     }
-    const length = runeLength(b, i);
+    const length = utf8RuneLength(b, i);
     if (length === 0) {
       out += `\\x${byte.toString(16).padStart(2, '0')}`;
       i++;
@@ -54,7 +54,7 @@ export function goQuoted(bytes: Uint8Array): string {
 }
 
 /** Length of the UTF-8 character at `i`; 0 when it is invalid. */
-export function runeLength(b: Uint8Array, i: number): number {
+export function utf8RuneLength(b: Uint8Array, i: number): number {
   const first = b[i] ?? 0;
   const at = (k: number): number => b[i + k] ?? 0;
   const tail = (k: number): boolean => (at(k) & 0xc0) === 0x80;

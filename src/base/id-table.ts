@@ -10,14 +10,14 @@
  * Uses open addressing with linear probing. A removal moves the following entries back, so that no
  * deletion marks remain.
  */
-const leastBits = 5;
+const bitsMin = 5;
 /** Smaller tables never shrink, since their size changes with every turn. */
 const shrinksFromBits = 9;
 
-export class IdTable<T> {
-  #bits = leastBits;
-  #keys = new Float64Array(1 << leastBits);
-  #values: (T | undefined)[] = new Array<T | undefined>(1 << leastBits).fill(undefined);
+export class IntMap<T> {
+  #bits = bitsMin;
+  #keys = new Float64Array(1 << bitsMin);
+  #values: (T | undefined)[] = new Array<T | undefined>(1 << bitsMin).fill(undefined);
   #size = 0;
 
   get size(): number {
@@ -55,7 +55,7 @@ export class IdTable<T> {
     const keys = this.#keys;
     const mask = values.length - 1;
     for (let i = (hole + 1) & mask; values[i] !== undefined; i = (i + 1) & mask) {
-      const home = this.#home(keys[i] as number);
+      const home = this.#homeSlot(keys[i] as number);
       // The entry may move into the gap unless its own slot comes after the gap.
       if (((i - home) & mask) < ((i - hole) & mask)) continue;
       keys[hole] = keys[i] as number;
@@ -85,10 +85,10 @@ export class IdTable<T> {
   clear(): void {
     this.#values.fill(undefined);
     this.#size = 0;
-    this.#resize(leastBits);
+    this.#resize(bitsMin);
   }
 
-  #home(key: number): number {
+  #homeSlot(key: number): number {
     return Math.imul((key | 0) ^ (key / 4294967296), 0x9e3779b1) >>> (32 - this.#bits);
   }
 
@@ -96,7 +96,7 @@ export class IdTable<T> {
   #find(key: number): number {
     const values = this.#values;
     const mask = values.length - 1;
-    let i = this.#home(key);
+    let i = this.#homeSlot(key);
     while (values[i] !== undefined && this.#keys[i] !== key) i = (i + 1) & mask;
     return i;
   }
@@ -104,7 +104,7 @@ export class IdTable<T> {
   #resize(bits: number): void {
     const keys = this.#keys;
     const values = this.#values;
-    this.#bits = Math.max(bits, leastBits);
+    this.#bits = Math.max(bits, bitsMin);
     this.#keys = new Float64Array(1 << this.#bits);
     this.#values = new Array<T | undefined>(1 << this.#bits).fill(undefined);
     if (this.#size === 0) return;

@@ -21,7 +21,7 @@ export function invariant(condition: boolean, what: string, values?: Readonly<Re
 }
 
 /** Returns a value that must exist. */
-export function must<T>(value: T | undefined | null, what: string): T {
+export function mustExist<T>(value: T | undefined | null, what: string): T {
   if (value === undefined || value === null) throw new InvariantError(what, {});
   return value;
 }

@@ -11,15 +11,15 @@ import {
   type DiskOp,
   type DiskStat,
   type DiskThread,
-  type OpenOptions,
+  type FileOpenOptions,
 } from './disk.ts';
 import { invariant } from './invariant.ts';
 import { SparseBytes } from './sparse-bytes.ts';
 
 /** The reported free space. */
-const freeBytesAlways = 2 ** 40;
+const reportedFreeBytes = 2 ** 40;
 
-export class FileNode {
+export class MemoryFileNode {
   readonly content: SparseBytes;
   readonly mode: number;
   /** The holder of the lock: an open file or a `DiskLock`. */
@@ -32,7 +32,7 @@ export class FileNode {
 }
 
 class DirNode {
-  readonly entries = new Map<string, FileNode | DirNode>();
+  readonly entries = new Map<string, MemoryFileNode | DirNode>();
   readonly mode: number;
 
   constructor(mode: number) {
@@ -50,7 +50,7 @@ export class MemoryDisk implements Disk {
 
   mkdir(path: string, mode: number): void {
     let dir = this.#root;
-    for (const name of partsOf(path)) {
+    for (const name of splitPath(path)) {
       let next = dir.entries.get(name);
       if (next === undefined) {
         next = new DirNode(mode);
@@ -61,11 +61,11 @@ export class MemoryDisk implements Disk {
     }
   }
 
-  open(path: string, options: OpenOptions): DiskFile {
+  open(path: string, options: FileOpenOptions): DiskFile {
     const { dir, name } = this.#parent(path, 'open');
     const node = dir.entries.get(name);
     if (node instanceof DirNode) throw new DiskError({ code: 'EISDIR', op: 'open', path });
-    return openNode(path, node, options, (created) => dir.entries.set(name, created));
+    return openMemoryFile(path, node, options, (created) => dir.entries.set(name, created));
   }
 
   list(path: string): string[] {
@@ -91,7 +91,7 @@ export class MemoryDisk implements Disk {
     if (replaced === node) return;
     if (replaced instanceof DirNode && !(node instanceof DirNode)) throw new DiskError({ code: 'EISDIR', op: 'rename', path: to });
     if (replaced instanceof DirNode && replaced.entries.size !== 0) throw new DiskError({ code: 'ENOTEMPTY', op: 'rename', path: to });
-    if (replaced instanceof FileNode && node instanceof DirNode) throw new DiskError({ code: 'ENOTDIR', op: 'rename', path: to });
+    if (replaced instanceof MemoryFileNode && node instanceof DirNode) throw new DiskError({ code: 'ENOTDIR', op: 'rename', path: to });
     source.dir.entries.delete(source.name);
     target.dir.entries.set(target.name, node);
   }
@@ -121,16 +121,16 @@ export class MemoryDisk implements Disk {
   }
 
   freeBytes(): number {
-    return freeBytesAlways;
+    return reportedFreeBytes;
   }
 
   thread(): DiskThread {
-    return new MemoryThread(this, this.#clock);
+    return new MemoryDiskThread(this, this.#clock);
   }
 
-  #find(path: string): FileNode | DirNode | undefined {
-    let node: FileNode | DirNode | undefined = this.#root;
-    for (const name of partsOf(path)) {
+  #find(path: string): MemoryFileNode | DirNode | undefined {
+    let node: MemoryFileNode | DirNode | undefined = this.#root;
+    for (const name of splitPath(path)) {
       if (!(node instanceof DirNode)) return undefined;
       node = node.entries.get(name);
     }
@@ -138,7 +138,7 @@ export class MemoryDisk implements Disk {
   }
 
   #parent(path: string, op: string): { dir: DirNode; name: string } {
-    const parts = partsOf(path);
+    const parts = splitPath(path);
     const name = parts.pop();
     const dir = this.#find(parts.join('/'));
     if (name === undefined || !(dir instanceof DirNode)) throw new DiskError({ code: 'ENOENT', op, path });
@@ -147,23 +147,23 @@ export class MemoryDisk implements Disk {
 }
 
 /** Opens a file in memory. `add` gets the node of a file that did not exist. */
-export function openNode(path: string, known: FileNode | undefined, options: OpenOptions, add: (created: FileNode) => void): DiskFile {
+export function openMemoryFile(path: string, known: MemoryFileNode | undefined, options: FileOpenOptions, add: (created: MemoryFileNode) => void): DiskFile {
   if (known !== undefined && options.create === true && options.exclusive === true)
     throw new DiskError({ code: 'EEXIST', op: 'open', path });
   if (known === undefined && options.create !== true) throw new DiskError({ code: 'ENOENT', op: 'open', path });
-  const node = known ?? new FileNode(options.mode ?? 0o600);
+  const node = known ?? new MemoryFileNode(options.mode ?? 0o600);
   if (known === undefined) add(node);
   if (options.truncate === true) node.content.truncate(0);
   return new MemoryFile(path, node, options.write);
 }
 
-class MemoryFile implements HeldFile {
+class MemoryFile implements RetainableFile {
   readonly path: string;
-  readonly #node: FileNode;
+  readonly #node: MemoryFileNode;
   readonly #writable: boolean;
   #closed = false;
 
-  constructor(path: string, node: FileNode, writable: boolean) {
+  constructor(path: string, node: MemoryFileNode, writable: boolean) {
     this.path = path;
     this.#node = node;
     this.#writable = writable;
@@ -218,7 +218,7 @@ class MemoryFile implements HeldFile {
 }
 
 /** Runs jobs at once and reports them in a later turn, as the thread of a real disk does. */
-export class MemoryThread implements DiskThread {
+export class MemoryDiskThread implements DiskThread {
   readonly #disk: Disk;
   readonly #clock: Pick<Clock, 'defer'>;
   #closed = false;
@@ -235,7 +235,7 @@ export class MemoryThread implements DiskThread {
 
   submit(ops: readonly DiskOp[], done: (error: DiskError | undefined, syncMs: number) => void): void {
     invariant(!this.#closed, 'a job goes to an open thread');
-    const held = heldOps(ops);
+    const held = retainOpFiles(ops);
     let error: DiskError | undefined;
     try {
       for (const op of held) runDiskOp(this.#disk, op);
@@ -259,7 +259,7 @@ export class MemoryThread implements DiskThread {
 }
 
 /** A file of a disk without file descriptors. */
-export interface HeldFile extends DiskFile {
+export interface RetainableFile extends DiskFile {
   /**
    * A reference for a thread, which keeps the file open until its job is done.
    * @throws DiskError when it is closed
@@ -271,8 +271,8 @@ export interface HeldFile extends DiskFile {
  * The operations of a job, with references that keep their files open until it is done. Files of a
  * test's own type are used directly.
  */
-export function heldOps(ops: readonly DiskOp[]): readonly DiskOp[] {
-  return ops.map((op) => ('file' in op ? { ...op, file: (op.file as Partial<HeldFile>).held?.() ?? op.file } : op));
+export function retainOpFiles(ops: readonly DiskOp[]): readonly DiskOp[] {
+  return ops.map((op) => ('file' in op ? { ...op, file: (op.file as Partial<RetainableFile>).held?.() ?? op.file } : op));
 }
 
 /** Runs one operation of a job with the disk's synchronous functions. */
@@ -305,6 +305,6 @@ export function runDiskOp(disk: Disk, op: DiskOp): void {
   }
 }
 
-function partsOf(path: string): string[] {
+function splitPath(path: string): string[] {
   return path.split('/').filter((p) => p !== '' && p !== '.');
 }

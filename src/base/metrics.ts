@@ -59,7 +59,7 @@ export function exponentialBuckets(first: number, factor: number, count: number)
 }
 
 /** Metrics with the same name and different label values; each is created when first used. */
-export class Family<T> {
+export class MetricFamily<T> {
   readonly labelNames: readonly string[];
   readonly #make: () => T;
   readonly #byKey = new Map<string, { readonly labels: readonly string[]; readonly instrument: T }>();
@@ -92,13 +92,13 @@ export class Family<T> {
 
 type Kind = 'counter' | 'gauge' | 'histogram' | 'summary';
 
-interface Metric extends MetricShape {
+interface Metric extends MetricDescriptor {
   readonly help: string;
   readonly write: (out: string[]) => void;
 }
 
 /** The declaration of a metric, whether it has values or not. */
-export interface MetricShape {
+export interface MetricDescriptor {
   readonly name: string;
   readonly kind: Kind;
   readonly labels: readonly string[];
@@ -117,13 +117,13 @@ export class MetricsRegistry {
 
   counter(name: string, help: string): Counter {
     const c = new Counter();
-    this.#add(name, 'counter', help, (out) => out.push(sample(name, '', c.value)));
+    this.#add(name, 'counter', help, (out) => out.push(formatSample(name, '', c.value)));
     return c;
   }
 
   gauge(name: string, help: string): Gauge {
     const g = new Gauge();
-    this.#add(name, 'gauge', help, (out) => out.push(sample(name, '', g.value)));
+    this.#add(name, 'gauge', help, (out) => out.push(formatSample(name, '', g.value)));
     return g;
   }
 
@@ -132,7 +132,7 @@ export class MetricsRegistry {
    * expect: some of etcd's totals are gauges.
    */
   read(name: string, kind: 'counter' | 'gauge', help: string, value: () => number): void {
-    this.#add(name, kind, help, (out) => out.push(sample(name, '', value())));
+    this.#add(name, kind, help, (out) => out.push(formatSample(name, '', value())));
   }
 
   histogram(name: string, help: string, bounds: readonly number[]): Histogram {
@@ -147,7 +147,7 @@ export class MetricsRegistry {
   }
 
   /** Registers existing histograms that differ in one label. */
-  familyOf(name: string, help: string, label: string, all: Readonly<Record<string, Histogram>>): void {
+  registerHistograms(name: string, help: string, label: string, all: Readonly<Record<string, Histogram>>): void {
     this.#add(
       name,
       'histogram',
@@ -159,20 +159,20 @@ export class MetricsRegistry {
     );
   }
 
-  counters(name: string, help: string, labelNames: readonly string[]): Family<Counter> {
-    const f = new Family(labelNames, () => new Counter());
-    this.#addFamily(name, 'counter', help, f, (out, labels, c) => out.push(sample(name, labelText(labels), c.value)));
+  counters(name: string, help: string, labelNames: readonly string[]): MetricFamily<Counter> {
+    const f = new MetricFamily(labelNames, () => new Counter());
+    this.#addFamily(name, 'counter', help, f, (out, labels, c) => out.push(formatSample(name, formatLabels(labels), c.value)));
     return f;
   }
 
-  gauges(name: string, help: string, labelNames: readonly string[]): Family<Gauge> {
-    const f = new Family(labelNames, () => new Gauge());
-    this.#addFamily(name, 'gauge', help, f, (out, labels, g) => out.push(sample(name, labelText(labels), g.value)));
+  gauges(name: string, help: string, labelNames: readonly string[]): MetricFamily<Gauge> {
+    const f = new MetricFamily(labelNames, () => new Gauge());
+    this.#addFamily(name, 'gauge', help, f, (out, labels, g) => out.push(formatSample(name, formatLabels(labels), g.value)));
     return f;
   }
 
-  histograms(name: string, help: string, labelNames: readonly string[], bounds: readonly number[]): Family<Histogram> {
-    const f = new Family(labelNames, () => new Histogram(bounds));
+  histograms(name: string, help: string, labelNames: readonly string[], bounds: readonly number[]): MetricFamily<Histogram> {
+    const f = new MetricFamily(labelNames, () => new Histogram(bounds));
     this.#addFamily(name, 'histogram', help, f, (out, labels, h) => writeHistogram(out, name, labels, h), bounds);
     return f;
   }
@@ -185,8 +185,8 @@ export class MetricsRegistry {
   ): void {
     this.#add(name, 'summary', help, (out) => {
       const v = value();
-      for (const [q, x] of v.quantiles) out.push(sample(name, `{quantile="${q}"}`, x));
-      out.push(sample(`${name}_sum`, '', v.sum), sample(`${name}_count`, '', v.count));
+      for (const [q, x] of v.quantiles) out.push(formatSample(name, `{quantile="${q}"}`, x));
+      out.push(formatSample(`${name}_sum`, '', v.sum), formatSample(`${name}_count`, '', v.count));
     });
   }
 
@@ -194,7 +194,7 @@ export class MetricsRegistry {
     name: string,
     kind: Kind,
     help: string,
-    family: Family<T>,
+    family: MetricFamily<T>,
     write: (out: string[], labels: Labels, instrument: T) => void,
     bounds?: readonly number[],
   ): void {
@@ -220,7 +220,7 @@ export class MetricsRegistry {
   }
 
   /** The declarations of all metrics. */
-  describe(): readonly MetricShape[] {
+  describe(): readonly MetricDescriptor[] {
     return [...this.#metrics.values()];
   }
 
@@ -247,17 +247,17 @@ function writeHistogram(out: string[], name: string, labels: Labels, h: Histogra
   for (let i = 0; i < h.counts.length; i++) {
     total += h.counts[i] as number;
     const bound = h.bounds[i];
-    out.push(sample(`${name}_bucket`, labelText({ ...labels, le: bound === undefined ? '+Inf' : number(bound) }), total));
+    out.push(formatSample(`${name}_bucket`, formatLabels({ ...labels, le: bound === undefined ? '+Inf' : number(bound) }), total));
   }
-  out.push(sample(`${name}_sum`, labelText(labels), h.sum), sample(`${name}_count`, labelText(labels), total));
+  out.push(formatSample(`${name}_sum`, formatLabels(labels), h.sum), formatSample(`${name}_count`, formatLabels(labels), total));
 }
 
-function sample(name: string, labels: string, value: number): string {
+function formatSample(name: string, labels: string, value: number): string {
   return `${name}${labels} ${number(value)}\n`;
 }
 
 /** Labels sorted by name, as Go's client prints them. */
-function labelText(labels: Labels): string {
+function formatLabels(labels: Labels): string {
   const names = Object.keys(labels).sort();
   if (names.length === 0) return '';
   // In a histogram, `le` is the last label.

@@ -29,13 +29,13 @@ const comparisonsPerStep = 4096;
 type Steps<T = void> = Generator<undefined, T, undefined>;
 
 /** Sorts the list without a pause. */
-export function patternSort<T>(list: T[], less: (a: T, b: T) => boolean): void {
-  const steps = patternSortSteps(list, less);
+export function pdqsort<T>(list: T[], less: (a: T, b: T) => boolean): void {
+  const steps = pdqsortIncrementally(list, less);
   while (steps.next().done !== true);
 }
 
 /** Sorts the list, and yields where a pause is possible. The list must not be changed meanwhile. */
-export function patternSortSteps<T>(list: T[], less: (a: T, b: T) => boolean): Steps {
+export function pdqsortIncrementally<T>(list: T[], less: (a: T, b: T) => boolean): Steps {
   return new Sorter(list, less).sort(0, list.length, bitLength(list.length));
 }
 
@@ -65,7 +65,7 @@ class Sorter<T> {
   }
 
   /** Whether to pause now. */
-  #pauses(): boolean {
+  #shouldPause(): boolean {
     if (this.#compared < comparisonsPerStep) return false;
     this.#compared = 0;
     return true;
@@ -126,12 +126,12 @@ class Sorter<T> {
     const length = to - from;
     for (let i = (length - 1) >> 1; i >= 0; i--) {
       this.#siftDown(i, length, from);
-      if (this.#pauses()) yield;
+      if (this.#shouldPause()) yield;
     }
     for (let i = length - 1; i >= 0; i--) {
       this.#swap(from, from + i);
       this.#siftDown(0, i, from);
-      if (this.#pauses()) yield;
+      if (this.#shouldPause()) yield;
     }
   }
 
@@ -152,14 +152,14 @@ class Sorter<T> {
     let i = from + 1;
     let j = to - 1;
     for (let already = true; ; already = false) {
-      for (; i <= j && this.#before(i, from); i++) if (this.#pauses()) yield;
-      for (; i <= j && !this.#before(j, from); j--) if (this.#pauses()) yield;
+      for (; i <= j && this.#before(i, from); i++) if (this.#shouldPause()) yield;
+      for (; i <= j && !this.#before(j, from); j--) if (this.#shouldPause()) yield;
       if (i > j) {
         this.#swap(j, from);
         return { middle: j, already };
       }
       this.#swap(i++, j--);
-      if (this.#pauses()) yield;
+      if (this.#shouldPause()) yield;
     }
   }
 
@@ -171,11 +171,11 @@ class Sorter<T> {
     let i = from + 1;
     let j = to - 1;
     for (;;) {
-      for (; i <= j && !this.#before(from, i); i++) if (this.#pauses()) yield;
-      for (; i <= j && this.#before(from, j); j--) if (this.#pauses()) yield;
+      for (; i <= j && !this.#before(from, i); i++) if (this.#shouldPause()) yield;
+      for (; i <= j && this.#before(from, j); j--) if (this.#shouldPause()) yield;
       if (i > j) return i;
       this.#swap(i++, j--);
-      if (this.#pauses()) yield;
+      if (this.#shouldPause()) yield;
     }
   }
 
@@ -183,7 +183,7 @@ class Sorter<T> {
   *#repair(from: number, to: number): Steps<boolean> {
     let i = from + 1;
     for (let n = 0; n < repairsMax; n++) {
-      for (; i < to && !this.#before(i, i - 1); i++) if (this.#pauses()) yield;
+      for (; i < to && !this.#before(i, i - 1); i++) if (this.#shouldPause()) yield;
       if (i === to) return true;
       if (to - from < repairMin) return false;
       this.#swap(i, i - 1);

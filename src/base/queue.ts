@@ -2,10 +2,10 @@
  * A first-in, first-out queue in one array that is reused. Removed elements are no longer
  * referenced.
  */
-const leastLength = 16;
+const capacityMin = 16;
 
 export class Queue<T> {
-  #items: (T | undefined)[] = new Array<T | undefined>(leastLength).fill(undefined);
+  #items: (T | undefined)[] = new Array<T | undefined>(capacityMin).fill(undefined);
   #from = 0;
   #length = 0;
 

@@ -49,7 +49,7 @@ export function parseResolvConf(text: string, host: string): ResolvConf {
 }
 
 /** The full names to look up, in order, each with a final dot. */
-export function candidates(name: string, { search, ndots }: Pick<ResolvConf, 'search' | 'ndots'>): string[] {
+export function dnsSearchNames(name: string, { search, ndots }: Pick<ResolvConf, 'search' | 'ndots'>): string[] {
   if (name.endsWith('.')) return [name];
   const full = `${name}.`;
   const searched = search.map((suffix) => `${full}${suffix}.`);

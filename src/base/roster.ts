@@ -2,10 +2,10 @@
  * A list whose elements are often added and removed, for which a `Set` is inefficient
  * (id-table.ts).
  */
-import { IdTable } from './id-table.ts';
+import { IntMap } from './id-table.ts';
 
-export class Roster<T> {
-  readonly #table = new IdTable<T>();
+export class HandleList<T> {
+  readonly #table = new IntMap<T>();
   #next = 0;
 
   get size(): number {

@@ -6,22 +6,22 @@ import type { Clock } from './clock.ts';
 import type { Log } from './log.ts';
 
 /** Duration above which a request's steps are logged, ms. */
-export const traceThresholdMs = 100;
-export const traceMessage = 'trace';
+export const slowTraceThresholdMs = 100;
+export const slowTraceLogMessage = 'trace';
 
 /** A step that ended at this time on the monotonic clock, ms. */
-export interface Step {
+export interface TraceStep {
   readonly name: string;
   readonly endMs: number;
 }
 
-export interface StepTrace {
+export interface SlowRequestTrace {
   readonly operation: string;
   readonly detail: readonly (readonly [string, unknown])[];
   readonly startMs: number;
   readonly endMs: number;
   /** The steps, in order. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly TraceStep[];
   /** Includes steps that took no measurable time. */
   readonly everyStep?: boolean;
 }
@@ -29,12 +29,12 @@ export interface StepTrace {
 /** Numbers the traces of this process. */
 let traces = 0;
 
-/** Logs a trace if it took longer than `traceThresholdMs`. */
-export function logTrace(log: Log, clock: Pick<Clock, 'mono' | 'wall'>, trace: StepTrace): void {
+/** Logs a trace if it took longer than `slowTraceThresholdMs`. */
+export function logTraceIfSlow(log: Log, clock: Pick<Clock, 'mono' | 'wall'>, trace: SlowRequestTrace): void {
   const { operation, detail, startMs, endMs, steps } = trace;
   const duration = endMs - startMs;
-  if (duration <= traceThresholdMs || log.drops('info', traceMessage)) return;
-  const shownMs = trace.everyStep === true ? 0 : traceThresholdMs / (steps.length + 1);
+  if (duration <= slowTraceThresholdMs || log.drops('info', slowTraceLogMessage)) return;
+  const shownMs = trace.everyStep === true ? 0 : slowTraceThresholdMs / (steps.length + 1);
   const shown: string[] = [];
   let last = startMs;
   for (const { name, endMs: at } of steps) {
@@ -42,9 +42,9 @@ export function logTrace(log: Log, clock: Pick<Clock, 'mono' | 'wall'>, trace: S
     if (ms > shownMs) shown.push(`'${name}'  (duration: ${formatDuration(ms)})`);
     last = at;
   }
-  const wall = (ms: number): string => wallTime(clock.wall() - (clock.mono() - ms));
+  const wall = (ms: number): string => formatLogTimestamp(clock.wall() - (clock.mono() - ms));
   traces = (traces + 1) & 0x7fffffff;
-  log.info(traceMessage, {
+  log.info(slowTraceLogMessage, {
     trace_id: traces,
     operation,
     detail: detail.length === 0 ? '' : `{${detail.map(([key, value]) => `${key}:${String(value)}; `).join('')}}`,
@@ -57,7 +57,7 @@ export function logTrace(log: Log, clock: Pick<Clock, 'mono' | 'wall'>, trace: S
 }
 
 /** Formats a time as in the log, in UTC with microseconds. */
-export function wallTime(wallMs: number): string {
+export function formatLogTimestamp(wallMs: number): string {
   const whole = Math.floor(wallMs);
   const micros = Math.floor((wallMs - whole) * 1000);
   return `${new Date(whole).toISOString().slice(0, 23)}${String(micros).padStart(3, '0')}Z`;

@@ -7,7 +7,7 @@ const separator = /(?<=[\da-f]|^0[xbo])_(?=[\da-f])/gi;
  * An integer without a sign; undefined if the text is none. With base 0, a prefix gives the base:
  * `0x`, `0b`, `0o` or `0`.
  */
-export function readUnsigned(text: string, base = 0): bigint | undefined {
+export function parseGoUint(text: string, base = 0): bigint | undefined {
   if (base === 16) return /^[\da-f]+$/i.test(text) ? BigInt(`0x${text}`) : undefined;
   if (base === 10) return /^\d+$/.test(text) ? BigInt(text) : undefined;
   // Without its underscore, `0_b1` would have a prefix.
@@ -17,18 +17,18 @@ export function readUnsigned(text: string, base = 0): bigint | undefined {
   return /^0[0-7]+$/.test(plain) ? BigInt(`0o${plain}`) : undefined;
 }
 
-/** Like `readUnsigned`, with an optional sign. */
-export function readInteger(text: string, base = 0): bigint | undefined {
-  const value = readUnsigned(text.replace(/^[+-]/, ''), base);
+/** Like `parseGoUint`, with an optional sign. */
+export function parseGoInt(text: string, base = 0): bigint | undefined {
+  const value = parseGoUint(text.replace(/^[+-]/, ''), base);
   return value !== undefined && text.startsWith('-') ? -value : value;
 }
 
-export function readBool(text: string): boolean | undefined {
+export function parseGoBool(text: string): boolean | undefined {
   if (/^(1|t|T|true|TRUE|True)$/.test(text)) return true;
   return /^(0|f|F|false|FALSE|False)$/.test(text) ? false : undefined;
 }
 
 /** Limits counts and sizes to the largest exact number, which means "without limit". */
-export function saturated(n: number): number {
+export function clampToSafeInteger(n: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, n));
 }

@@ -1,5 +1,5 @@
 /** The certificates and client checks of one side: towards clients, or towards peers. */
-export interface TlsSide {
+export interface TlsInfo {
   /** Paths; empty: none. */
   readonly certFile: string;
   readonly keyFile: string;

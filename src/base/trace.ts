@@ -1,16 +1,16 @@
 /** The interface for tracing. Code gets a span only for calls that are sampled. */
 
 /** Bigints and whole numbers are sent as 64-bit integers. */
-export type SpanValue = string | number | bigint | boolean;
-export type SpanAttributes = Readonly<Record<string, SpanValue>>;
+export type SpanAttributeValue = string | number | bigint | boolean;
+export type SpanAttributes = Readonly<Record<string, SpanAttributeValue>>;
 
 /**
  * A part of the work for a sampled request. Spans that are still open end with the span of their
  * call.
  */
-export interface Span {
+export interface TraceSpan {
   /** Begins a child span. `startMs` is on the monotonic clock; default: now. */
-  child(name: string, attributes?: SpanAttributes, startMs?: number): Span;
+  child(name: string, attributes?: SpanAttributes, startMs?: number): TraceSpan;
   /** Records a moment in the span. */
   event(name: string): void;
   /** Ends the span. `endMs` is on the monotonic clock; default: now. Only the first call counts. */
@@ -18,9 +18,9 @@ export interface Span {
 }
 
 /** The span of a whole call, from its arrival to its status. */
-export interface CallSpan extends Span {
+export interface CallSpan extends TraceSpan {
   /** The span of the service's work for the call; its parts are children of this one. */
-  work: Span | undefined;
+  work: TraceSpan | undefined;
   /** Ends the call with a gRPC status. */
   finish(code: number): void;
 }

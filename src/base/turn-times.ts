@@ -7,17 +7,17 @@ import type { Clock } from './clock.ts';
  * `mvcc`: long reads, compactions, watchers. `member`: long answers, and regular duties. `gc`:
  * garbage collections, which also interrupt the others.
  */
-export type LoopWork = 'requests' | 'apply' | 'raft' | 'store' | 'mvcc' | 'member' | 'gc';
+export type EventLoopWorkKind = 'requests' | 'apply' | 'raft' | 'store' | 'mvcc' | 'member' | 'gc';
 
-export class TurnTimes {
-  readonly #longestMs: Record<LoopWork, number> = { requests: 0, apply: 0, raft: 0, store: 0, mvcc: 0, member: 0, gc: 0 };
+export class EventLoopBlockTimes {
+  readonly #longestMs: Record<EventLoopWorkKind, number> = { requests: 0, apply: 0, raft: 0, store: 0, mvcc: 0, member: 0, gc: 0 };
 
-  note(work: LoopWork, ms: number): void {
+  note(work: EventLoopWorkKind, ms: number): void {
     if (ms > this.#longestMs[work]) this.#longestMs[work] = ms;
   }
 
   /** The same clock, but its callbacks are measured as this kind of work. */
-  measured(clock: Clock, work: LoopWork): Clock {
+  measured(clock: Clock, work: EventLoopWorkKind): Clock {
     const timed = (fn: () => void) => (): void => {
       const start = clock.mono();
       fn();
@@ -33,8 +33,8 @@ export class TurnTimes {
   }
 
   /** The longest times since the last call, in ms. */
-  take(): [LoopWork, number][] {
-    const taken = Object.entries(this.#longestMs) as [LoopWork, number][];
+  take(): [EventLoopWorkKind, number][] {
+    const taken = Object.entries(this.#longestMs) as [EventLoopWorkKind, number][];
     for (const [work] of taken) this.#longestMs[work] = 0;
     return taken;
   }

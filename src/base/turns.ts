@@ -11,13 +11,13 @@ import { Queue } from './queue.ts';
  */
 const turnMsDefault = 2;
 
-export type Work = Generator<undefined, void, undefined>;
+export type CooperativeTask = Generator<undefined, void, undefined>;
 
-export class Turns {
+export class CooperativeScheduler {
   readonly #clock: Pick<Clock, 'mono' | 'defer'>;
   readonly #turnMs: number;
   /** Unfinished work; the first one continues in the next turn. */
-  readonly #waiting = new Queue<Work>();
+  readonly #waiting = new Queue<CooperativeTask>();
   /** When this turn's time is over; undefined when no work has run in it. */
   #untilMs: number | undefined;
   #closed = false;
@@ -31,7 +31,7 @@ export class Turns {
    * Starts the work at once, and finishes it if it is short, unless other work has used up this
    * turn's time.
    */
-  run(work: Work): void {
+  run(work: CooperativeTask): void {
     if (this.#closed) return;
     if (this.#untilMs === undefined) this.#beginTurn();
     else if (!this.#hasTime) return this.#waiting.push(work);
@@ -55,7 +55,7 @@ export class Turns {
     this.#beginTurn();
     do {
       // The work may add further work before it is done.
-      if (!this.#advance(this.#waiting.head as Work)) return;
+      if (!this.#advance(this.#waiting.head as CooperativeTask)) return;
       this.#waiting.shift();
     } while (this.#waiting.length > 0 && this.#hasTime);
   };
@@ -67,7 +67,7 @@ export class Turns {
   /**
    * Runs at least one step. @returns false when this turn's time was over before the work was done
    */
-  #advance(work: Work): boolean {
+  #advance(work: CooperativeTask): boolean {
     do if (work.next().done === true) return true;
     while (this.#hasTime);
     return false;

@@ -1,37 +1,37 @@
 /** Handles versions like `3.7.4`. Missing or invalid parts count as 0. */
 
 /** The etcd release whose behaviour this program follows. */
-export const serverVersion = '3.7.4';
+export const etcdServerVersion = '3.7.4';
 
 /** The release of tsetcd itself, as in package.json. */
-export const release = '0.1.0';
+export const tsetcdVersion = '0.1.0';
 
 /** The program's name and versions, for people and bug reports: `tsetcd 0.1.0 (etcd 3.7.4)`. */
-export const releaseText = `tsetcd ${release} (etcd ${serverVersion})`;
+export const versionBanner = `tsetcd ${tsetcdVersion} (etcd ${etcdServerVersion})`;
 
 /** `3.7.4` → `3.7`, as logs and metrics show a cluster's version. */
-export function minorText(version: string): string {
+export function majorMinorVersion(version: string): string {
   return version.split('.').slice(0, 2).join('.');
 }
 
 /** Negative when `a` is older, 0 when both are equal. */
 export function compareVersions(a: string, b: string): number {
-  const [x, y] = [numbersOf(a), numbersOf(b)];
+  const [x, y] = [parseVersionParts(a), parseVersionParts(b)];
   return x[0] - y[0] || x[1] - y[1] || x[2] - y[2];
 }
 
 /** Like `compareVersions`, ignoring the patch number. */
-export function compareMinors(a: string, b: string): number {
-  return compareVersions(minorText(a), minorText(b));
+export function compareMinorVersions(a: string, b: string): number {
+  return compareVersions(majorMinorVersion(a), majorMinorVersion(b));
 }
 
 /** Whether `version` belongs to the minor version just before that of `next`. */
-export function isMinorBefore(version: string, next: string): boolean {
-  const [x, y] = [numbersOf(version), numbersOf(next)];
+export function isPreviousMinorVersion(version: string, next: string): boolean {
+  const [x, y] = [parseVersionParts(version), parseVersionParts(next)];
   return x[0] === y[0] && x[1] === y[1] - 1;
 }
 
-function numbersOf(version: string): [number, number, number] {
+function parseVersionParts(version: string): [number, number, number] {
   const parts = `${version}.0.0`.split('.').map((part) => Number.parseInt(part) || 0);
   return parts as [number, number, number];
 }

@@ -1,13 +1,13 @@
 /** Whether this thread uses WebAssembly. V8 reserves 10 GiB of addresses for each of its memories. */
 
-let isForgone = false;
+let isDisabled = false;
 
 /** From now on, this thread does the same work in JavaScript. */
-export function forgoWebAssembly(): void {
-  isForgone = true;
+export function disableWebAssembly(): void {
+  isDisabled = true;
 }
 
-/** The global object `WebAssembly`; undefined if the runtime has none, or after `forgoWebAssembly`. */
-export function webAssembly(): unknown {
-  return isForgone ? undefined : (globalThis as { readonly WebAssembly?: unknown }).WebAssembly;
+/** The global object `WebAssembly`; undefined if the runtime has none, or after `disableWebAssembly`. */
+export function webAssemblyIfEnabled(): unknown {
+  return isDisabled ? undefined : (globalThis as { readonly WebAssembly?: unknown }).WebAssembly;
 }

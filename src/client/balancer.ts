@@ -5,18 +5,18 @@
  */
 import { Code, errors, RpcError } from '../api/status.ts';
 import type { Channel } from '../wire/channel.ts';
-import { closedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
-import { type ConnectionChange, connectionChannel } from './diagnostics.ts';
-import { parseEndpoint, type Connect, type Policy } from './options.ts';
+import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
+import { type ConnectionChange, connectionDiagnosticsChannel } from './diagnostics.ts';
+import { parseEndpoint, type ChannelFactory, type Policy } from './options.ts';
 
 /**
  * An endpoint that failed gets no calls for this long, unless all have failed. The time doubles
  * with each failure, up to the maximum.
  */
-const restMs = 1000;
-const restMsMax = 15_000;
+const cooldownMs = 1000;
+const cooldownMsMax = 15_000;
 
-export interface Slot {
+export interface BalancerEndpoint {
   readonly endpoint: ChannelTarget;
   readonly channel: Channel;
   pending: number;
@@ -29,17 +29,17 @@ export interface Slot {
   reported?: ConnectionChange['state'];
 }
 
-export class Balancer {
-  #slots: Slot[] = [];
+export class EndpointBalancer {
+  #slots: BalancerEndpoint[] = [];
   /** Connections to endpoints that were replaced, kept until their calls end. */
-  readonly #retired = new Set<Slot>();
+  readonly #retired = new Set<BalancerEndpoint>();
   #next = 0;
   #closed = false;
-  readonly #connect: Connect;
+  readonly #connect: ChannelFactory;
   readonly #options: ChannelOptions;
   readonly #policy: Policy;
 
-  constructor(connect: Connect, options: ChannelOptions, policy: Policy) {
+  constructor(connect: ChannelFactory, options: ChannelOptions, policy: Policy) {
     this.#connect = connect;
     this.#options = options;
     this.#policy = policy;
@@ -74,19 +74,19 @@ export class Balancer {
    * @throws RpcError  unsent: when none of them can be reached, or `deadline` (of
    * `performance.now`) passes before.
    */
-  pick(avoid: ReadonlySet<Slot> | undefined, deadline: number): Slot | Promise<Slot> {
+  pick(avoid: ReadonlySet<BalancerEndpoint> | undefined, deadline: number): BalancerEndpoint | Promise<BalancerEndpoint> {
     const [only] = this.#slots;
-    if (this.#closed) throw new RpcError(closedStatus, { unsent: true });
+    if (this.#closed) throw new RpcError(channelClosedStatus, { unsent: true });
     if (only === undefined) throw new TypeError('client has no endpoints');
     if (this.#slots.length === 1) return only;
     const now = performance.now();
     const fresh = this.#slots.filter((s) => avoid?.has(s) !== true);
     const untried = fresh.length > 0 ? fresh : this.#slots;
-    const ready: Slot[] = [];
+    const ready: BalancerEndpoint[] = [];
     for (const s of this.#slots) {
       if (s.channel.ready) {
         if (untried.includes(s)) ready.push(s);
-      } else if (now - s.dialledAt > restMs) {
+      } else if (now - s.dialledAt > cooldownMs) {
         s.dialledAt = now;
         s.channel.connect().catch(() => undefined);
       }
@@ -96,12 +96,12 @@ export class Balancer {
     return from.length > 0 ? this.#byPolicy(from) : firstConnected(untried, deadline);
   }
 
-  #byPolicy(from: readonly Slot[]): Slot {
+  #byPolicy(from: readonly BalancerEndpoint[]): BalancerEndpoint {
     let index = 0;
     if (this.#policy === 'random') index = Math.floor(Math.random() * from.length);
     else if (this.#policy === 'round-robin') index = this.#next++ % from.length;
     else for (let i = 1; i < from.length; i++) if ((from[i]?.pending ?? 0) < (from[index]?.pending ?? 0)) index = i;
-    return from[index] as Slot;
+    return from[index] as BalancerEndpoint;
   }
 
   get size(): number {
@@ -114,37 +114,37 @@ export class Balancer {
   }
 
   /** Whether an untried slot is worth a try: a connected one, or any when none is connected. */
-  hasOther(tried: ReadonlySet<Slot>): boolean {
+  hasUntriedEndpoint(tried: ReadonlySet<BalancerEndpoint>): boolean {
     const others = this.#slots.filter((s) => !tried.has(s));
     return others.some((s) => s.channel.ready) || (others.length > 0 && !this.connected);
   }
 
-  failed(slot: Slot): void {
-    if (connectionChannel.hasSubscribers && !this.#closed && !slot.channel.ready) report(slot, 'disconnected');
+  failed(slot: BalancerEndpoint): void {
+    if (connectionDiagnosticsChannel.hasSubscribers && !this.#closed && !slot.channel.ready) publishConnectionState(slot, 'disconnected');
     const now = performance.now();
     // Calls that fail at the same time count as one failure.
     if (now < slot.restsUntil) return;
-    slot.restsUntil = now + Math.min(restMs * 2 ** slot.failures, restMsMax);
+    slot.restsUntil = now + Math.min(cooldownMs * 2 ** slot.failures, cooldownMsMax);
     slot.failures++;
   }
 
   /** The slot's member gives no sign of life, but its connection is still open. */
-  hangs(slot: Slot): void {
-    report(slot, 'disconnected');
-    slot.restsUntil = performance.now() + restMsMax;
+  hangs(slot: BalancerEndpoint): void {
+    publishConnectionState(slot, 'disconnected');
+    slot.restsUntil = performance.now() + cooldownMsMax;
   }
 
   /** For streams, whose success the balancer does not see. */
-  reportWhenConnected(slot: Slot): void {
-    if (!connectionChannel.hasSubscribers || slot.reported === 'connected') return;
+  reportWhenConnected(slot: BalancerEndpoint): void {
+    if (!connectionDiagnosticsChannel.hasSubscribers || slot.reported === 'connected') return;
     slot.channel.connect().then(
-      () => report(slot, 'connected'),
+      () => publishConnectionState(slot, 'connected'),
       () => undefined,
     );
   }
 
-  succeeded(slot: Slot): void {
-    report(slot, 'connected');
+  succeeded(slot: BalancerEndpoint): void {
+    publishConnectionState(slot, 'connected');
     slot.failures = 0;
     slot.restsUntil = 0;
   }
@@ -157,13 +157,13 @@ export class Balancer {
   }
 }
 
-function report(slot: Slot, state: ConnectionChange['state']): void {
+function publishConnectionState(slot: BalancerEndpoint, state: ConnectionChange['state']): void {
   if (slot.reported === state) return;
   slot.reported = state;
-  connectionChannel.publish({ endpoint: slot.endpoint.text, state } satisfies ConnectionChange);
+  connectionDiagnosticsChannel.publish({ endpoint: slot.endpoint.text, state } satisfies ConnectionChange);
 }
 
-function firstConnected(slots: readonly Slot[], deadline: number): Promise<Slot> {
+function firstConnected(slots: readonly BalancerEndpoint[], deadline: number): Promise<BalancerEndpoint> {
   return new Promise((resolve, reject) => {
     const timer =
       deadline === Infinity

@@ -1,4 +1,4 @@
-/** The client's typed calls, sent through a `Connection`. */
+/** The client's typed calls, sent through a `FailoverConnection`. */
 import {
   AlarmType as AlarmTypeValue,
   Compare_CompareResult as CompareResult,
@@ -14,16 +14,16 @@ import {
   type StatusResponse,
 } from '../api/gen/etcdserverpb.ts';
 import * as rpc from '../api/gen/methods.ts';
-import type { Init } from '../api/proto-io.ts';
-import { prefixEnd, utf8, utf8Text } from '../base/bytes.ts';
+import type { MessageInit } from '../api/proto-io.ts';
+import { prefixEnd, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import type { DeleteAnswer, GetAnswer, KeyValue, PutAnswer, TxnAnswer } from './answers.ts';
-import { Connection, sleep } from './connection.ts';
-import { callOptions, checkOptions, type Known } from './known-options.ts';
+import type { ClientDeleteResponse, ClientGetResponse, KeyValue, ClientPutResponse, ClientTxnResponse } from './answers.ts';
+import { FailoverConnection, sleep } from './connection.ts';
+import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
 import type { CallLayer } from './layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
 import type { ClientOptions } from './options.ts';
-import { mayBeDone } from './retry.ts';
+import { mayWriteHaveApplied } from './retry.ts';
 import type { SchemaOutput, StandardSchema } from './view/parse.ts';
 import { View, type ViewOptions } from './view/view.ts';
 import { WatchClient, type Watcher } from './watch.ts';
@@ -35,18 +35,18 @@ export type Bytes = string | Uint8Array;
  * @throws TypeError for `undefined` and other wrong types, which plain JavaScript can pass: a
  * missing variable must not be stored as an empty value.
  */
-export function bytes(b: Bytes, what = 'key'): Uint8Array {
-  if (typeof b === 'string') return utf8(b);
+export function argumentToBytes(b: Bytes, what = 'key'): Uint8Array {
+  if (typeof b === 'string') return utf8Bytes(b);
   // `instanceof` fails in test runners, which give programs their own Uint8Array class.
   if (ArrayBuffer.isView(b) && b.BYTES_PER_ELEMENT === 1) return b;
   throw new TypeError(`the ${what} must be a string or bytes, not ${b === null ? 'null' : typeof b}`);
 }
 const openEnd = new Uint8Array(1);
-const nameOf = (key: Bytes): string => JSON.stringify(utf8Text(bytes(key)));
+const keyDisplayName = (key: Bytes): string => JSON.stringify(utf8Text(argumentToBytes(key)));
 
 /** With `ignoreValue`, a put has no value. */
-function valueOf(value: Bytes | undefined, options: PutOptions): Uint8Array {
-  return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : bytes(value as Bytes, 'value');
+function encodePutValue(value: Bytes | undefined, options: PutOptions): Uint8Array {
+  return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : argumentToBytes(value as Bytes, 'value');
 }
 
 /** @throws SyntaxError */
@@ -54,14 +54,14 @@ function parseJson<T>({ key, value }: KeyValue): T {
   try {
     return JSON.parse(value.toString()) as T;
   } catch (cause) {
-    throw new SyntaxError(`the value of ${nameOf(key)} is not valid JSON`, { cause });
+    throw new SyntaxError(`the value of ${keyDisplayName(key)} is not valid JSON`, { cause });
   }
 }
 
 /** @throws TypeError */
 function formatJson(key: Bytes, value: unknown): string {
   const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${nameOf(key)}: ${typeof value}`);
+  if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${keyDisplayName(key)}: ${typeof value}`);
   return text;
 }
 
@@ -164,9 +164,9 @@ export interface WatchClientOptions extends Span {
   readonly noDelete?: boolean | undefined;
 }
 
-const spanOptions = { prefix: 'boolean', end: true, fromKey: 'boolean' } as const satisfies Known<Span>;
+const spanOptions = { prefix: 'boolean', end: true, fromKey: 'boolean' } as const satisfies OptionSchema<Span>;
 const getOptions = {
-  ...callOptions,
+  ...callOptionSchema,
   ...spanOptions,
   limit: 'number',
   revision: 'number',
@@ -174,16 +174,16 @@ const getOptions = {
   serializable: true,
   keysOnly: true,
   countOnly: true,
-} as const satisfies Known<GetOptions>;
+} as const satisfies OptionSchema<GetOptions>;
 const putOptions = {
-  ...callOptions,
+  ...callOptionSchema,
   lease: true,
   ttl: true,
   prevKv: true,
   ignoreValue: true,
   ignoreLease: true,
-} as const satisfies Known<PutOptions>;
-const deleteOptions = { ...callOptions, ...spanOptions, prevKv: true } satisfies Known<DeleteOptions>;
+} as const satisfies OptionSchema<PutOptions>;
+const deleteOptions = { ...callOptionSchema, ...spanOptions, prevKv: true } satisfies OptionSchema<DeleteOptions>;
 const watchRangeOptions = {
   signal: 'signal',
   startRevision: 'number',
@@ -191,22 +191,22 @@ const watchRangeOptions = {
   progressNotify: true,
   noPut: true,
   noDelete: true,
-} as const satisfies Known<Omit<WatchClientOptions, keyof Span>>;
-const watchOptions = { ...watchRangeOptions, ...spanOptions } as const satisfies Known<WatchClientOptions>;
+} as const satisfies OptionSchema<Omit<WatchClientOptions, keyof Span>>;
+const watchOptions = { ...watchRangeOptions, ...spanOptions } as const satisfies OptionSchema<WatchClientOptions>;
 
 /** The key and range end of a request. The empty prefix and "from the empty key" mean every key. */
-export function spanOf(key: Bytes, span: Span): { key: Uint8Array; rangeEnd: Uint8Array } {
-  let first = bytes(key);
+export function toRequestKeyRange(key: Bytes, span: Span): { key: Uint8Array; rangeEnd: Uint8Array } {
+  let first = argumentToBytes(key);
   let rangeEnd: Uint8Array = new Uint8Array(0);
   if (span.prefix === true) rangeEnd = prefixEnd(first);
   else if (span.fromKey === true) rangeEnd = openEnd;
-  else if (span.end !== undefined) rangeEnd = bytes(span.end);
+  else if (span.end !== undefined) rangeEnd = argumentToBytes(span.end);
   if (first.length === 0 && (span.prefix === true || span.fromKey === true)) first = openEnd;
   return { key: first, rangeEnd };
 }
 
 /** @throws TypeError */
-function numberOf(n: number, what: string): number {
+function checkNumber(n: number, what: string): number {
   if (typeof n === 'number' && !Number.isNaN(n)) return n;
   throw new TypeError(`the ${what} must be a number, not ${typeof n}`);
 }
@@ -218,22 +218,22 @@ function leaseId(id: bigint): bigint {
 }
 
 /** @throws TypeError */
-function parts<T extends object>(list: readonly T[]): readonly T[] {
+function checkTxnParts<T extends object>(list: readonly T[]): readonly T[] {
   const wrong: unknown = list.find((part: unknown) => typeof part !== 'object' || part === null);
   if (wrong === undefined && !list.includes(undefined as never)) return list;
   throw new TypeError(`a transaction is made of compare and op, not of ${wrong === null ? 'null' : typeof wrong}`);
 }
 
-function rangeRequest(key: Bytes, o: GetOptions): Init<typeof rpc.KV.range.request extends { create(): infer R } ? R : never> {
-  checkOptions(o, getOptions, 'get');
+function rangeRequest(key: Bytes, o: GetOptions): MessageInit<typeof rpc.KV.range.request extends { create(): infer R } ? R : never> {
+  validateOptions(o, getOptions, 'get');
   if (o.sort !== undefined && (SortTarget[o.sort.by] === undefined || SortOrder[o.sort.order] === undefined))
     throw new TypeError(
       "sort must be such as { by: 'KEY', order: 'DESCEND' }; by KEY, VERSION, CREATE, MOD or VALUE, and ASCEND or DESCEND",
     );
   return {
-    ...spanOf(key, o),
-    limit: o.limit === undefined ? undefined : numberOf(o.limit, 'limit'),
-    revision: o.revision === undefined ? undefined : numberOf(o.revision, 'revision'),
+    ...toRequestKeyRange(key, o),
+    limit: o.limit === undefined ? undefined : checkNumber(o.limit, 'limit'),
+    revision: o.revision === undefined ? undefined : checkNumber(o.revision, 'revision'),
     serializable: o.serializable,
     keysOnly: o.keysOnly,
     countOnly: o.countOnly,
@@ -249,13 +249,13 @@ function rangeRequest(key: Bytes, o: GetOptions): Init<typeof rpc.KV.range.reque
  */
 export const op = {
   /** Writes a key. */
-  put(key: Bytes, value: Bytes, o: PutOptions = {}): Init<RequestOp> {
-    checkOptions(o, putOptions, 'put');
+  put(key: Bytes, value: Bytes, o: PutOptions = {}): MessageInit<RequestOp> {
+    validateOptions(o, putOptions, 'put');
     if (o.ttl !== undefined) throw new TypeError('a put in a transaction takes a lease, not a ttl');
     return {
       requestPut: {
-        key: bytes(key),
-        value: valueOf(value, o),
+        key: argumentToBytes(key),
+        value: encodePutValue(value, o),
         lease: o.lease,
         prevKv: o.prevKv,
         ignoreValue: o.ignoreValue,
@@ -264,20 +264,20 @@ export const op = {
     };
   },
   /** Writes a value as JSON. */
-  putJson(key: Bytes, value: unknown, o: PutOptions = {}): Init<RequestOp> {
+  putJson(key: Bytes, value: unknown, o: PutOptions = {}): MessageInit<RequestOp> {
     return op.put(key, formatJson(key, value), o);
   },
   /** Reads a key or a range; the answer is in `responses[n].responseRange`. */
-  get(key: Bytes, o: GetOptions = {}): Init<RequestOp> {
+  get(key: Bytes, o: GetOptions = {}): MessageInit<RequestOp> {
     return { requestRange: rangeRequest(key, o) };
   },
   /** Deletes a key or a range. */
-  delete(key: Bytes, o: DeleteOptions = {}): Init<RequestOp> {
-    checkOptions(o, deleteOptions, 'delete');
-    return { requestDeleteRange: { ...spanOf(key, o), prevKv: o.prevKv } };
+  delete(key: Bytes, o: DeleteOptions = {}): MessageInit<RequestOp> {
+    validateOptions(o, deleteOptions, 'delete');
+    return { requestDeleteRange: { ...toRequestKeyRange(key, o), prevKv: o.prevKv } };
   },
   /** A nested transaction, with its own conditions. */
-  txn(txn: Txn): Init<RequestOp> {
+  txn(txn: Txn): MessageInit<RequestOp> {
     return { requestTxn: txn.request };
   },
 };
@@ -285,7 +285,7 @@ export const op = {
 /** How a condition compares the stored value with the given one. */
 type Operator = '=' | '!=' | '>' | '<';
 /** @throws TypeError */
-function operator(is: Operator): CompareResult {
+function parseOperator(is: Operator): CompareResult {
   if (Object.hasOwn(operators, is)) return operators[is];
   throw new TypeError(`a comparison is one of = != > <, not ${JSON.stringify(is)}`);
 }
@@ -298,37 +298,37 @@ const operators = { '=': CompareResult.EQUAL, '!=': CompareResult.NOT_EQUAL, '>'
  */
 export const compare = {
   /** The number of writes since the key was created. */
-  version: (key: Bytes, is: Operator, version: number): Init<Compare> => ({
-    key: bytes(key),
-    result: operator(is),
+  version: (key: Bytes, is: Operator, version: number): MessageInit<Compare> => ({
+    key: argumentToBytes(key),
+    result: parseOperator(is),
     target: CompareTarget.VERSION,
-    version: numberOf(version, 'version'),
+    version: checkNumber(version, 'version'),
   }),
   /** The revision at which the key was created. */
-  createRevision: (key: Bytes, is: Operator, createRevision: number): Init<Compare> => ({
-    key: bytes(key),
-    result: operator(is),
+  createRevision: (key: Bytes, is: Operator, createRevision: number): MessageInit<Compare> => ({
+    key: argumentToBytes(key),
+    result: parseOperator(is),
     target: CompareTarget.CREATE,
-    createRevision: numberOf(createRevision, 'createRevision'),
+    createRevision: checkNumber(createRevision, 'createRevision'),
   }),
   /** The revision of the key's last write: `kv.modRevision` from an earlier read. */
-  modRevision: (key: Bytes, is: Operator, modRevision: number): Init<Compare> => ({
-    key: bytes(key),
-    result: operator(is),
+  modRevision: (key: Bytes, is: Operator, modRevision: number): MessageInit<Compare> => ({
+    key: argumentToBytes(key),
+    result: parseOperator(is),
     target: CompareTarget.MOD,
-    modRevision: numberOf(modRevision, 'modRevision'),
+    modRevision: checkNumber(modRevision, 'modRevision'),
   }),
   /** The key's value, compared byte by byte. */
-  value: (key: Bytes, is: Operator, value: Bytes): Init<Compare> => ({
-    key: bytes(key),
-    result: operator(is),
+  value: (key: Bytes, is: Operator, value: Bytes): MessageInit<Compare> => ({
+    key: argumentToBytes(key),
+    result: parseOperator(is),
     target: CompareTarget.VALUE,
-    value: bytes(value, 'value'),
+    value: argumentToBytes(value, 'value'),
   }),
   /** The key's lease; `0n` for none. */
-  lease: (key: Bytes, is: Operator, lease: bigint): Init<Compare> => ({
-    key: bytes(key),
-    result: operator(is),
+  lease: (key: Bytes, is: Operator, lease: bigint): MessageInit<Compare> => ({
+    key: argumentToBytes(key),
+    result: parseOperator(is),
     target: CompareTarget.LEASE,
     lease: leaseId(lease),
   }),
@@ -337,9 +337,9 @@ export const compare = {
 /** A transaction builder: `client.txn().if(…).then(…).else(…).commit()`. */
 export class Txn {
   readonly #connection: Pick<CallLayer, 'call'>;
-  #if: readonly Init<Compare>[] = [];
-  #then: readonly Init<RequestOp>[] = [];
-  #else: readonly Init<RequestOp>[] = [];
+  #if: readonly MessageInit<Compare>[] = [];
+  #then: readonly MessageInit<RequestOp>[] = [];
+  #else: readonly MessageInit<RequestOp>[] = [];
 
   /** @internal */
   constructor(connection: Pick<CallLayer, 'call'>) {
@@ -347,8 +347,8 @@ export class Txn {
   }
 
   /** Adds conditions. All of them must hold. */
-  if(...conditions: readonly Init<Compare>[]): this {
-    this.#if = [...this.#if, ...parts(conditions)];
+  if(...conditions: readonly MessageInit<Compare>[]): this {
+    this.#if = [...this.#if, ...checkTxnParts(conditions)];
     return this;
   }
 
@@ -358,7 +358,7 @@ export class Txn {
    * `commit`, or a TypeError follows.
    * @throws TypeError for functions
    */
-  then(...operations: readonly Init<RequestOp>[]): this {
+  then(...operations: readonly MessageInit<RequestOp>[]): this {
     const [, reject] = operations as readonly unknown[];
     if (operations.some((o) => typeof o === 'function')) {
       const error = new TypeError('a transaction is no promise: send it with commit(), or hand it on within an object');
@@ -366,18 +366,18 @@ export class Txn {
       (reject as (error: Error) => void)(error);
       return this;
     }
-    this.#then = [...this.#then, ...parts(operations)];
+    this.#then = [...this.#then, ...checkTxnParts(operations)];
     return this;
   }
 
   /** Adds operations for when some condition does not hold. */
-  else(...operations: readonly Init<RequestOp>[]): this {
-    this.#else = [...this.#else, ...parts(operations)];
+  else(...operations: readonly MessageInit<RequestOp>[]): this {
+    this.#else = [...this.#else, ...checkTxnParts(operations)];
     return this;
   }
 
   /** The request as it is sent. */
-  get request(): { compare: readonly Init<Compare>[]; success: readonly Init<RequestOp>[]; failure: readonly Init<RequestOp>[] } {
+  get request(): { compare: readonly MessageInit<Compare>[]; success: readonly MessageInit<RequestOp>[]; failure: readonly MessageInit<RequestOp>[] } {
     return { compare: this.#if, success: this.#then, failure: this.#else };
   }
 
@@ -385,9 +385,9 @@ export class Txn {
    * Sends the transaction. `succeeded` says whether all conditions held; `responses` has one answer
    * for each operation.
    */
-  commit(options: CallOptions = {}): Promise<TxnAnswer> {
-    checkOptions(options, callOptions, 'commit');
-    return this.#connection.call(rpc.KV.txn, this.request, options) as Promise<TxnAnswer>;
+  commit(options: CallOptions = {}): Promise<ClientTxnResponse> {
+    validateOptions(options, callOptionSchema, 'commit');
+    return this.#connection.call(rpc.KV.txn, this.request, options) as Promise<ClientTxnResponse>;
   }
 }
 
@@ -405,7 +405,7 @@ export class Client {
   constructor(options: ClientOptions | CallLayer) {
     if (typeof options !== 'object' || options === null || !('call' in options || 'connect' in options))
       throw new TypeError('a client is made by connect({ endpoints })');
-    this.connection = 'call' in options ? options : new Connection(options);
+    this.connection = 'call' in options ? options : new FailoverConnection(options);
     this.#watches = new WatchClient(this.connection);
     this.#leases = new LeaseKeeper(this.connection);
   }
@@ -421,7 +421,7 @@ export class Client {
 
   /** Replaces the endpoints with the client URLs from the member list. */
   async sync(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'sync');
+    validateOptions(options, callOptionSchema, 'sync');
     const { members } = await this.connection.call(rpc.Cluster.memberList, { linearizable: true }, options);
     const urls = members.flatMap((m) => (m.isLearner ? [] : m.clientURLs));
     if (urls.length > 0) this.endpoints = urls;
@@ -431,7 +431,7 @@ export class Client {
   call: CallLayer['call'] = async (method, request, options) => {
     const fresh = this.#watches.unconfirmed();
     const answer = await this.connection.call(method, request, options);
-    if (fresh.length > 0) for (const watcher of fresh) watcher.beginBy(firstUnseen(method.path, answer));
+    if (fresh.length > 0) for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer));
     return answer;
   };
 
@@ -441,8 +441,8 @@ export class Client {
    *   const { kvs, header } = await client.get('config/', { prefix: true });
    *   for (const kv of kvs) show(String(kv.key), String(kv.value), kv.modRevision);
    */
-  async get(key: Bytes, options: GetOptions = {}): Promise<GetAnswer> {
-    return (await this.call(rpc.KV.range, rangeRequest(key, options), options)) as GetAnswer;
+  async get(key: Bytes, options: GetOptions = {}): Promise<ClientGetResponse> {
+    return (await this.call(rpc.KV.range, rangeRequest(key, options), options)) as ClientGetResponse;
   }
 
   /**
@@ -488,7 +488,7 @@ export class Client {
   /** The same with a parse function, or with values as text. */
   view<T = string>(prefix: Bytes, options?: ViewOptions<T>): Promise<View<T>>;
   async view<T>(prefix: Bytes, options: ViewOptions<T> = {}): Promise<View<T>> {
-    return View.open(this, spanOf(bytes(prefix, 'prefix'), { prefix: true }), options);
+    return View.open(this, toRequestKeyRange(argumentToBytes(prefix, 'prefix'), { prefix: true }), options);
   }
 
   /** Reads one key; undefined when it does not exist. */
@@ -515,7 +515,7 @@ export class Client {
    * @throws TypeError for values that JSON cannot represent: undefined, functions, bigints,
    * circular objects
    */
-  async putJson(key: Bytes, value: unknown, options: PutOptions = {}): Promise<PutAnswer> {
+  async putJson(key: Bytes, value: unknown, options: PutOptions = {}): Promise<ClientPutResponse> {
     return this.put(key, formatJson(key, value), options);
   }
 
@@ -531,21 +531,21 @@ export class Client {
    *   await client.put('greeting', 'hello');
    *   await client.put('online/7', '', { ttl: 60 }); // deleted after a minute
    */
-  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutAnswer> {
-    checkOptions(options, putOptions, 'put');
-    if (options.ttl !== undefined) return this.#putFor(options.ttl, bytes(key), valueOf(value, options), options);
+  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<ClientPutResponse> {
+    validateOptions(options, putOptions, 'put');
+    if (options.ttl !== undefined) return this.#putWithTtl(options.ttl, argumentToBytes(key), encodePutValue(value, options), options);
     const request = {
-      key: bytes(key),
-      value: valueOf(value, options),
+      key: argumentToBytes(key),
+      value: encodePutValue(value, options),
       lease: options.lease,
       prevKv: options.prevKv,
       ignoreValue: options.ignoreValue,
       ignoreLease: options.ignoreLease,
     };
-    return (await this.call(rpc.KV.put, request, options)) as PutAnswer;
+    return (await this.call(rpc.KV.put, request, options)) as ClientPutResponse;
   }
 
-  async #putFor(ttl: number, key: Uint8Array, value: Uint8Array, options: PutOptions): Promise<PutAnswer> {
+  async #putWithTtl(ttl: number, key: Uint8Array, value: Uint8Array, options: PutOptions): Promise<ClientPutResponse> {
     checkTtl(ttl);
     if (options.lease !== undefined || options.ignoreLease === true) throw new TypeError('a key has either a ttl or a lease');
     const { timeoutMs, signal, metadata } = options;
@@ -555,7 +555,7 @@ export class Client {
     } catch (error) {
       // If the put may have taken effect, the key may now have the new lease. Revoking that lease
       // would delete the key, even one that existed before.
-      if (!mayBeDone(error)) await this.revokeLease(lease, { timeoutMs: revokeMs }).catch(() => undefined);
+      if (!mayWriteHaveApplied(error)) await this.revokeLease(lease, { timeoutMs: revokeMs }).catch(() => undefined);
       throw error;
     }
   }
@@ -570,7 +570,7 @@ export class Client {
    * @throws the error of `change`; EtcdError. A write whose outcome is unknown is not repeated.
    */
   async update(key: Bytes, change: (value: string | undefined) => string | Promise<string>, options: CallOptions = {}): Promise<string> {
-    checkOptions(options, callOptions, 'update');
+    validateOptions(options, callOptionSchema, 'update');
     if (typeof change !== 'function') throw new TypeError('update needs a function: client.update(key, (old) => …)');
     for (let attempt = 0; ; attempt++) {
       const old = await this.getOne(key, options);
@@ -587,9 +587,9 @@ export class Client {
    *
    *   await client.delete('config/', { prefix: true });
    */
-  async delete(key: Bytes, options: DeleteOptions = {}): Promise<DeleteAnswer> {
-    checkOptions(options, deleteOptions, 'delete');
-    return (await this.call(rpc.KV.deleteRange, { ...spanOf(key, options), prevKv: options.prevKv }, options)) as DeleteAnswer;
+  async delete(key: Bytes, options: DeleteOptions = {}): Promise<ClientDeleteResponse> {
+    validateOptions(options, deleteOptions, 'delete');
+    return (await this.call(rpc.KV.deleteRange, { ...toRequestKeyRange(key, options), prevKv: options.prevKv }, options)) as ClientDeleteResponse;
   }
 
   /**
@@ -610,8 +610,8 @@ export class Client {
    * `physical`, resolves once the old revisions are removed from the database.
    */
   async compact(revision: number, options: CallOptions & { readonly physical?: boolean } = {}): Promise<void> {
-    checkOptions(options, { ...callOptions, physical: true }, 'compact');
-    await this.call(rpc.KV.compact, { revision: numberOf(revision, 'revision'), physical: options.physical }, options);
+    validateOptions(options, { ...callOptionSchema, physical: true }, 'compact');
+    await this.call(rpc.KV.compact, { revision: checkNumber(revision, 'revision'), physical: options.physical }, options);
   }
 
   /**
@@ -625,8 +625,8 @@ export class Client {
    *     for (const { type, kv } of events) show(type === EventType.PUT ? 'put' : 'delete', String(kv.key));
    */
   watch(key: Bytes, options: WatchClientOptions = {}): Watcher {
-    checkOptions(options, watchOptions, 'watch');
-    return this.#watch(spanOf(key, options), options);
+    validateOptions(options, watchOptions, 'watch');
+    return this.#watch(toRequestKeyRange(key, options), options);
   }
 
   /** Like `watch`, with the key and range end as etcd's API defines them. */
@@ -634,7 +634,7 @@ export class Client {
     range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
     options: Omit<WatchClientOptions, keyof Span> = {},
   ): Watcher {
-    checkOptions(options, watchRangeOptions, 'watchRange');
+    validateOptions(options, watchRangeOptions, 'watchRange');
     return this.#watch(range, options);
   }
 
@@ -665,25 +665,25 @@ export class Client {
   async grantLease(ttlSeconds: number, id?: bigint, options: CallOptions = {}): Promise<LeaseGrantResponse> {
     if (typeof ttlSeconds !== 'number' || Number.isNaN(ttlSeconds))
       throw new TypeError(`a lease needs a number of seconds, not ${String(ttlSeconds)}`);
-    checkOptions(options, callOptions, 'grantLease');
+    validateOptions(options, callOptionSchema, 'grantLease');
     return this.call(rpc.Lease.leaseGrant, { TTL: ttlSeconds, ID: id }, options);
   }
 
   /** Ends a lease and deletes its keys. */
   async revokeLease(id: bigint, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'revokeLease');
+    validateOptions(options, callOptionSchema, 'revokeLease');
     await this.call(rpc.Lease.leaseRevoke, { ID: leaseId(id) }, options);
   }
 
   /** The remaining time of a lease, in seconds; with `keys`, also the keys attached to it. */
   async leaseTimeToLive(id: bigint, options: CallOptions & { readonly keys?: boolean } = {}): Promise<LeaseTimeToLiveResponse> {
-    checkOptions(options, { ...callOptions, keys: 'boolean' }, 'leaseTimeToLive');
+    validateOptions(options, { ...callOptionSchema, keys: 'boolean' }, 'leaseTimeToLive');
     return this.call(rpc.Lease.leaseTimeToLive, { ID: leaseId(id), keys: options.keys }, options);
   }
 
   /** The ids of all leases. */
   async leases(options: CallOptions = {}): Promise<bigint[]> {
-    checkOptions(options, callOptions, 'leases');
+    validateOptions(options, callOptionSchema, 'leases');
     return (await this.call(rpc.Lease.leaseLeases, {}, options)).leases.map((l) => l.ID);
   }
 
@@ -696,25 +696,25 @@ export class Client {
 
   /** Renews a lease once. @throws LeaseExpiredError when the lease is gone */
   async keepLeaseOnce(id: bigint, options: CallOptions = {}): ReturnType<LeaseKeeper['once']> {
-    checkOptions(options, callOptions, 'keepLeaseOnce');
+    validateOptions(options, callOptionSchema, 'keepLeaseOnce');
     return this.#leases.once(leaseId(id), options);
   }
 
   /** The members of the cluster, learners included. */
   async members(options: CallOptions = {}): Promise<Member[]> {
-    checkOptions(options, callOptions, 'members');
+    validateOptions(options, callOptionSchema, 'members');
     return (await this.call(rpc.Cluster.memberList, { linearizable: true }, options)).members;
   }
 
   /** The status of one member. To ask a certain one, make a client with only its endpoint. */
   async status(options: CallOptions = {}): Promise<StatusResponse> {
-    checkOptions(options, callOptions, 'status');
+    validateOptions(options, callOptionSchema, 'status');
     return this.call(rpc.Maintenance.status, {}, options);
   }
 
   /** The active alarms: a member's database is full (`NOSPACE`) or damaged (`CORRUPT`). */
   async alarms(options: CallOptions = {}): Promise<{ memberId: bigint; alarm: 'NOSPACE' | 'CORRUPT' }[]> {
-    checkOptions(options, callOptions, 'alarms');
+    validateOptions(options, callOptionSchema, 'alarms');
     const { alarms } = await this.call(rpc.Maintenance.alarm, { action: 0, memberID: 0n, alarm: AlarmTypeValue.NONE }, options);
     return alarms.map((a) => ({ memberId: a.memberID, alarm: a.alarm === AlarmTypeValue.NOSPACE ? 'NOSPACE' : 'CORRUPT' }));
   }
@@ -743,10 +743,10 @@ export class Client {
  * The first revision that the receiver of this answer has not seen, or has written itself;
  * undefined for calls whose answers tell no revision.
  */
-function firstUnseen(path: string, answer: unknown): number | undefined {
-  const { header, deleted, responses = [] } = answer as Partial<DeleteAnswer & TxnAnswer>;
+function firstUnseenRevision(path: string, answer: unknown): number | undefined {
+  const { header, deleted, responses = [] } = answer as Partial<ClientDeleteResponse & ClientTxnResponse>;
   if (header === undefined) return undefined;
-  const wrote = (op: Partial<TxnAnswer['responses'][number]>): boolean =>
+  const wrote = (op: Partial<ClientTxnResponse['responses'][number]>): boolean =>
     op.responsePut !== undefined || (op.responseDeleteRange?.deleted ?? 0) > 0 || op.responseTxn?.responses.some(wrote) === true;
   switch (path) {
     case rpc.KV.put.path:

@@ -1,7 +1,7 @@
 /**
  * Judges a cluster's health from what its members report. The commands and the console share it.
  */
-import { spareOf } from './spare.ts';
+import { faultTolerance } from './spare.ts';
 
 /**
  * - `serves`: it answers and knows a leader.
@@ -30,7 +30,7 @@ export interface MemberStatus {
   readonly tookMs: number;
 }
 
-export interface MemberLine {
+export interface MemberOverview {
   readonly id: string;
   readonly name: string;
   readonly peerUrls: readonly string[];
@@ -53,7 +53,7 @@ export interface MemberLine {
  * A problem that the console and `doctor` report. Its kind is the key under which the console finds
  * text and remedy.
  */
-export interface Finding {
+export interface HealthFinding {
   readonly kind:
     | 'no-leader'
     | 'quorum-at-risk'
@@ -75,11 +75,11 @@ export interface Finding {
 }
 
 /** Shares and sizes from which a warning is given. */
-export const quotaNear = 0.8;
-const fragmentedShare = 0.5;
+export const quotaWarningRatio = 0.8;
+const fragmentedRatio = 0.5;
 const fragmentedBytes = 64 * 1024 * 1024;
 /** Log entries by which a member may lag behind the leader without a warning. */
-export const lagEntries = 5_000;
+export const raftLagWarningEntries = 5_000;
 
 /** Whether a member leads a cluster of its own, while others that list it have another leader. */
 export const leadsOwnCluster = <Id>(member: {
@@ -88,8 +88,8 @@ export const leadsOwnCluster = <Id>(member: {
   readonly status?: { readonly leader: Id } | undefined;
 }): boolean => member.presence === 'cut-off' && member.status?.leader === member.id;
 
-export function findingsOf(members: readonly MemberLine[], leader: string): readonly Finding[] {
-  const findings: Finding[] = [];
+export function diagnoseClusterHealth(members: readonly MemberOverview[], leader: string): readonly HealthFinding[] {
+  const findings: HealthFinding[] = [];
   const voters = members.filter((m) => !m.learner);
   const away = members.filter((m) => m.status === undefined && m.clientUrls.length > 0);
   // A member whose state is unknown raises no alarm here; it is reported as unreachable.
@@ -97,7 +97,7 @@ export function findingsOf(members: readonly MemberLine[], leader: string): read
     return { id, learner, apartFrom, takesPart: m.presence === undefined ? m.status !== undefined : m.takesPart !== false };
   });
   const missing = counted.filter((m) => !m.takesPart).length;
-  const spare = spareOf(counted);
+  const spare = faultTolerance(counted);
   if (leader === '') findings.push({ kind: 'no-leader', severe: true });
   else if (missing > 0 && spare <= 0) findings.push({ kind: 'quorum-at-risk', severe: true });
   for (const m of away) {
@@ -121,12 +121,12 @@ export function findingsOf(members: readonly MemberLine[], leader: string): read
   const ahead = Math.max(...there.map(({ status }) => status.raftIndex));
   for (const { id, status } of there) {
     const { dbSize, dbSizeInUse, quota } = status;
-    if (quota > 0 && dbSize > quota * quotaNear)
+    if (quota > 0 && dbSize > quota * quotaWarningRatio)
       findings.push({ kind: 'quota-near', severe: dbSize >= quota, member: id, detail: `${Math.round((100 * dbSize) / quota)} %` });
-    if (dbSize > fragmentedBytes && dbSizeInUse < dbSize * fragmentedShare)
+    if (dbSize > fragmentedBytes && dbSizeInUse < dbSize * fragmentedRatio)
       findings.push({ kind: 'fragmented', severe: false, member: id, detail: `${Math.round(100 - (100 * dbSizeInUse) / dbSize)} %` });
     const behind = ahead - status.appliedIndex;
-    if (behind > lagEntries) findings.push({ kind: 'lagging', severe: false, member: id, detail: String(behind) });
+    if (behind > raftLagWarningEntries) findings.push({ kind: 'lagging', severe: false, member: id, detail: String(behind) });
   }
   return findings;
 }

@@ -1,41 +1,41 @@
 /** Calls with failover, retry and login: the base of the client library. */
 import { Auth, Maintenance, type MethodDef } from '../api/gen/methods.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import { closedStatus, timerMsMax } from '../wire/channel-options.ts';
-import { Balancer, type Slot } from './balancer.ts';
-import { areCallsTraced, callChannel, type CallTrace } from './diagnostics.ts';
-import { EtcdError, unreached, unreachedInTime } from './errors.ts';
-import { firstAnswer } from './first-answer.ts';
-import { whenItHangs } from './hanging.ts';
-import { checkOptions } from './known-options.ts';
+import { channelClosedStatus, timerMsMax } from '../wire/channel-options.ts';
+import { EndpointBalancer, type BalancerEndpoint } from './balancer.ts';
+import { areCallsTraced, callTracingChannel, type CallTrace } from './diagnostics.ts';
+import { EtcdError, unreachableError, unreachableDeadlineError } from './errors.ts';
+import { hedgeAttempts } from './first-answer.ts';
+import { onEndpointHang } from './hanging.ts';
+import { validateOptions } from './known-options.ts';
 import type { CallLayer } from './layer.ts';
-import { knownOptions, policies, type ClientOptions, type LeaseClock } from './options.ts';
-import { attemptsMax, backoffMs, isWrite, mayRetry, mayRetryAuth } from './retry.ts';
-import { allowMany, either } from './signals.ts';
+import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClock } from './options.ts';
+import { retryRoundsMax, retryBackoffMs, isWriteRequest, isCallRetryable, isAuthErrorRetryable } from './retry.ts';
+import { allowManyAbortListeners, combineAbortSignals } from './signals.ts';
 
 /**
  * How long a login waits for one member before it asks the next one, too, ms. A member that hangs,
  * or is cut off from the others, accepts the call and checks no password. Every call of the client
  * waits for the login, renewals of leases included.
  */
-const loginNextMs = 2000;
+const loginHedgeDelayMs = 2000;
 /**
  * Number of timeouts in a row after which the login is repeated. A token of etcd contains a raft
  * index: a cluster that was restored since answers no call with that token until it has reached the
  * index again.
  */
-const unansweredMax = 3;
+const consecutiveTimeoutsMax = 3;
 /** Shortest time between two such logins, ms: each one costs a cluster that is only busy much work. */
-const renewAgainMs = 30_000;
+const reloginIntervalMsMin = 30_000;
 /** Maximum duration of such a login, ms. */
-const renewMs = 1000;
+const reloginTimeoutMs = 1000;
 const authService = '/etcdserverpb.Auth/';
 
-export class Connection implements CallLayer {
+export class FailoverConnection implements CallLayer {
   readonly #options: ClientOptions;
-  readonly #balancer: Balancer;
+  readonly #balancer: EndpointBalancer;
   #token: string | undefined;
   #login: Promise<void> | undefined;
   /** Whether the token is from an earlier process, and no call with it was answered yet. */
@@ -46,15 +46,15 @@ export class Connection implements CallLayer {
   #closed = false;
 
   constructor(options: ClientOptions) {
-    checkOptions(options, knownOptions, 'connect');
+    validateOptions(options, clientOptionSchema, 'connect');
     if (options.connect === undefined) throw new TypeError('a connection needs a way to connect');
     if (options.endpoints.length === 0) throw new TypeError('client has no endpoints');
-    if (options.balance !== undefined && !policies.includes(options.balance))
-      throw new TypeError(`balance must be one of ${policies.join(', ')}, not ${JSON.stringify(options.balance)}`);
+    if (options.balance !== undefined && !balancerPolicies.includes(options.balance))
+      throw new TypeError(`balance must be one of ${balancerPolicies.join(', ')}, not ${JSON.stringify(options.balance)}`);
     this.#options = options;
     this.#token = options.token ?? (this.#canLogin ? options.tokens?.load() : undefined);
     this.#isStored = options.token === undefined && this.#token !== undefined;
-    this.#balancer = new Balancer(
+    this.#balancer = new EndpointBalancer(
       options.connect,
       {
         tls: options.tls,
@@ -104,30 +104,30 @@ export class Connection implements CallLayer {
    * when the request was certainly not sent.
    * @throws EtcdError
    */
-  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     if (!areCallsTraced()) return this.#call(method, request, options, undefined);
     const trace: CallTrace = { method: method.path, request: method.path.startsWith(authService) ? undefined : request };
-    return callChannel.tracePromise(() => this.#call(method, request, options, trace), trace);
+    return callTracingChannel.tracePromise(() => this.#call(method, request, options, trace), trace);
   }
 
-  async #call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions, trace: CallTrace | undefined): Promise<Res> {
-    if (!isText(request)) throw new EtcdError(new RpcError(noText, { unsent: true }), this.#nameOf(undefined));
+  async #call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions, trace: CallTrace | undefined): Promise<Res> {
+    if (!hasValidUnicode(request)) throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
     const timeoutMs = options.timeoutMs ?? this.#options.requestTimeoutMs ?? undefined;
     if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)))
       throw new TypeError(`the timeoutMs must be a number, not ${typeof timeoutMs}`);
     // A timeout longer than Node's timers allow counts as none.
     const deadline = timeoutMs === undefined || timeoutMs > timerMsMax ? Infinity : performance.now() + timeoutMs;
-    const write = isWrite(method as MethodDef, request);
-    if (options.signal !== undefined) allowMany(options.signal);
-    const tried = new Set<Slot>();
+    const write = isWriteRequest(method as MethodDef, request);
+    if (options.signal !== undefined) allowManyAbortListeners(options.signal);
+    const tried = new Set<BalancerEndpoint>();
     const began = performance.now();
     let refused = 0;
     let unreachable: RpcError | undefined;
     for (let attempt = 1; ; attempt++) {
-      let slot: Slot | undefined;
+      let slot: BalancerEndpoint | undefined;
       try {
         const picked = this.#balancer.pick(tried, deadline);
-        slot = picked instanceof Promise ? await inTime(picked, deadline, options.signal) : picked;
+        slot = picked instanceof Promise ? await awaitWithDeadline(picked, deadline, options.signal) : picked;
         if (trace !== undefined) trace.endpoint = slot.endpoint.text;
         const metadata = await this.metadata(options, deadline);
         const left = deadline - performance.now();
@@ -143,7 +143,7 @@ export class Connection implements CallLayer {
               trace,
             );
           const sent = { metadata, signal: options.signal, timeoutMs: left === Infinity ? undefined : left };
-          response = await this.#ask(slot, method, request, sent, write ? undefined : elsewhere);
+          response = await this.#callEndpoint(slot, method, request, sent, write ? undefined : elsewhere);
         } finally {
           slot.pending--;
         }
@@ -154,10 +154,10 @@ export class Connection implements CallLayer {
         if (!(error instanceof RpcError)) throw error;
         const failure = error instanceof EtcdError ? error : this.#failure(withCause(error, unreachable), slot, timeoutMs);
         if (error.code === Code.Unavailable) unreachable = error;
-        if (options.signal?.aborted === true) throw aborted(options.signal, this.#nameOf(slot), error.unsent);
+        if (options.signal?.aborted === true) throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
         if (this.#closed) throw failure;
         if (error.code === Code.DeadlineExceeded) await this.#renewToken();
-        if (attempt < attemptsMax && mayRetryAuth(error, this.#credentials)) {
+        if (attempt < retryRoundsMax && isAuthErrorRetryable(error, this.#credentials)) {
           // The token may have expired, or a restarted member has forgotten it: log in again and
           // repeat the call. The server refused the call, so it had no effect.
           this.forgetToken();
@@ -168,12 +168,12 @@ export class Connection implements CallLayer {
         const { reachTimeoutMs } = this;
         const late = performance.now() - began >= reachTimeoutMs;
         if (late && error.code === Code.Unavailable && error.unsent && !this.#balancer.connected)
-          throw unreached(this.endpoints, reachTimeoutMs, error.status);
-        if (attempt >= attemptsMax || !mayRetry(error, write, this.#balancer.size)) throw failure;
+          throw unreachableError(this.endpoints, reachTimeoutMs, error.status);
+        if (attempt >= retryRoundsMax || !isCallRetryable(error, write, this.#balancer.size)) throw failure;
         if (slot !== undefined) tried.add(slot);
         // No slot means that all were tried. Do not wait for an absent member when one that refused
         // may accept the call a moment later.
-        if (slot === undefined || !this.#balancer.hasOther(tried)) {
+        if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
           tried.clear();
           await this.#pause(deadline, options, error, slot, timeoutMs);
         }
@@ -187,10 +187,10 @@ export class Connection implements CallLayer {
    * @param elsewhere  sends it to another member; undefined for writes, which must not be done
    * twice
    */
-  async #ask<Req, Res>(
-    slot: Slot,
+  async #callEndpoint<Req, Res>(
+    slot: BalancerEndpoint,
     method: MethodDef<Req, Res>,
-    request: Init<Req>,
+    request: MessageInit<Req>,
     options: CallOptions,
     elsewhere: ((signal: AbortSignal) => Promise<Res>) | undefined,
   ): Promise<Res> {
@@ -200,12 +200,12 @@ export class Connection implements CallLayer {
       return answer;
     }
     const over = new AbortController();
-    const { signal, release } = either(options.signal, over.signal);
+    const { signal, release } = combineAbortSignals(options.signal, over.signal);
     let moved = false;
     return new Promise<Res>((resolve, reject) => {
-      const end = whenItHangs(slot, () => {
+      const end = onEndpointHang(slot, () => {
         this.#balancer.hangs(slot);
-        if (elsewhere === undefined || !this.#balancer.hasOther(new Set([slot]))) return;
+        if (elsewhere === undefined || !this.#balancer.hasUntriedEndpoint(new Set([slot]))) return;
         moved = true;
         elsewhere(signal).then(resolve, reject);
       });
@@ -236,42 +236,42 @@ export class Connection implements CallLayer {
     deadline: number,
     options: CallOptions,
     cause: RpcError,
-    slot: Slot | undefined,
+    slot: BalancerEndpoint | undefined,
     timeoutMs: number | undefined,
   ): Promise<void> {
-    const pause = backoffMs * (0.9 + 0.2 * Math.random());
+    const pause = retryBackoffMs * (0.9 + 0.2 * Math.random());
     if (performance.now() + pause >= deadline)
       throw this.#failure(new RpcError(errors.contextDeadlineExceeded, { cause, unsent: cause.unsent }), slot, timeoutMs);
     await sleep(pause, options.signal).catch(() => undefined);
-    if (options.signal?.aborted === true) throw aborted(options.signal, this.#nameOf(slot), cause.unsent);
+    if (options.signal?.aborted === true) throw abortedCallError(options.signal, this.#endpointName(slot), cause.unsent);
   }
 
   /**
    * The error for the caller. When the time ran out in the search for a member, it names the
    * endpoints that were tried.
    */
-  #failure(error: RpcError, slot: Slot | undefined, timeoutMs: number | undefined): EtcdError {
+  #failure(error: RpcError, slot: BalancerEndpoint | undefined, timeoutMs: number | undefined): EtcdError {
     const looked = this.#options.reachTimeoutMs !== undefined && !this.#balancer.connected;
     const inVain = looked && error.unsent && error.code === Code.DeadlineExceeded;
-    return new EtcdError(inVain ? unreachedInTime(this.endpoints, timeoutMs, error) : error, this.#nameOf(slot));
+    return new EtcdError(inVain ? unreachableDeadlineError(this.endpoints, timeoutMs, error) : error, this.#endpointName(slot));
   }
 
   /** @throws EtcdError */
-  async #pick(tried: ReadonlySet<Slot> | undefined, deadline: number): Promise<Slot> {
+  async #pick(tried: ReadonlySet<BalancerEndpoint> | undefined, deadline: number): Promise<BalancerEndpoint> {
     try {
       return await this.#balancer.pick(tried, deadline);
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      throw new EtcdError(error, this.#nameOf(undefined));
+      throw new EtcdError(error, this.#endpointName(undefined));
     }
   }
 
-  #nameOf(slot: Slot | undefined): string {
+  #endpointName(slot: BalancerEndpoint | undefined): string {
     return slot?.endpoint.text ?? this.endpoints.join(',');
   }
 
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. */
-  async stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }> {
+  async stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
     const metadata = await this.metadata(options, Infinity);
     const slot = await this.#pick(undefined, Infinity);
     this.#balancer.reportWhenConnected(slot);
@@ -282,13 +282,13 @@ export class Connection implements CallLayer {
    * Reports that a stream failed, so that the next one uses another endpoint.
    * @param hangs  the member gives no sign of life, although its connection is still open
    */
-  streamFailed(slot: Slot, hangs = false): void {
+  streamFailed(slot: BalancerEndpoint, hangs = false): void {
     if (hangs) this.#balancer.hangs(slot);
     else this.#balancer.failed(slot);
   }
 
   /** The etcd version of the member behind a stream. @throws RpcError @internal */
-  readonly versionOf = async (slot: Slot, options: CallOptions): Promise<string> => {
+  readonly versionOf = async (slot: BalancerEndpoint, options: CallOptions): Promise<string> => {
     const metadata = await this.metadata(options, Infinity);
     return (await slot.channel.unary(Maintenance.status, {}, { ...options, metadata })).version;
   };
@@ -309,7 +309,7 @@ export class Connection implements CallLayer {
   async metadata(options: CallOptions, deadline: number): Promise<Record<string, string>> {
     const out: Record<string, string> = { ...this.#options.metadata, ...options.metadata };
     // All callers share one login, but each waits no longer than its own deadline.
-    if (this.#token === undefined && this.#canLogin) await inTime(this.#loginOnce(Infinity), deadline, options.signal);
+    if (this.#token === undefined && this.#canLogin) await awaitWithDeadline(this.#loginOnce(Infinity), deadline, options.signal);
     if (this.#token !== undefined && this.#token !== '') out['token'] = this.#token;
     return out;
   }
@@ -318,9 +318,9 @@ export class Connection implements CallLayer {
   async #renewToken(): Promise<void> {
     if (!this.#canLogin || this.#token === undefined || this.#token === '') return;
     const now = performance.now();
-    if ((!this.#isStored && ++this.#unanswered < unansweredMax) || now - this.#renewedMs < renewAgainMs) return;
+    if ((!this.#isStored && ++this.#unanswered < consecutiveTimeoutsMax) || now - this.#renewedMs < reloginIntervalMsMin) return;
     this.#renewedMs = now;
-    const renewed = this.#loginOnce(now + renewMs).catch(() => undefined);
+    const renewed = this.#loginOnce(now + reloginTimeoutMs).catch(() => undefined);
     // The process may end with this call, and the next one would take the same token.
     if (this.#isStored) await renewed;
   }
@@ -360,10 +360,10 @@ export class Connection implements CallLayer {
   async #authenticateWith(password: string, deadline: number): Promise<void> {
     const { username = '', tokens } = this.#options;
     const login = { name: username, password };
-    if (!isText(login)) throw new EtcdError(new RpcError(noText, { unsent: true }), this.#nameOf(undefined));
-    const tried = new Set<Slot>();
+    if (!hasValidUnicode(login)) throw new EtcdError(new RpcError(invalidUtf8Error, { unsent: true }), this.#endpointName(undefined));
+    const tried = new Set<BalancerEndpoint>();
     let failure: EtcdError | undefined;
-    const attempt = async (_: number, signal: AbortSignal): Promise<{ readonly slot: Slot; readonly token: string } | undefined> => {
+    const attempt = async (_: number, signal: AbortSignal): Promise<{ readonly slot: BalancerEndpoint; readonly token: string } | undefined> => {
       const slot = await this.#pick(tried, deadline).catch((error: unknown) => {
         // An earlier attempt may still be answered.
         if (tried.size > 0) return undefined;
@@ -383,13 +383,13 @@ export class Connection implements CallLayer {
         // Authentication is disabled: continue without a token, as etcd's client does.
         if (failure.reason === 'authNotEnabled') return { slot, token: '' };
         // A learner refuses every login; another member accepts it.
-        if (!mayRetry(error, false, this.#balancer.size)) throw failure;
+        if (!isCallRetryable(error, false, this.#balancer.size)) throw failure;
         this.#balancer.failed(slot);
         return undefined;
       }
     };
-    const answer = await firstAnswer(this.#balancer.size, loginNextMs, attempt);
-    if (answer === undefined) throw failure ?? new EtcdError(new RpcError(closedStatus, { unsent: true }), this.#nameOf(undefined));
+    const answer = await hedgeAttempts(this.#balancer.size, loginHedgeDelayMs, attempt);
+    if (answer === undefined) throw failure ?? new EtcdError(new RpcError(channelClosedStatus, { unsent: true }), this.#endpointName(undefined));
     // Members that were silent get no calls for a while.
     for (const slot of tried) if (slot !== answer.slot) this.#balancer.failed(slot);
     this.#token = answer.token;
@@ -407,13 +407,13 @@ export class Connection implements CallLayer {
 }
 
 /** The same message as in Go's client. */
-const noText: Status = { code: Code.Internal, message: 'grpc: error while marshaling: string field contains invalid UTF-8' };
+const invalidUtf8Error: Status = { code: Code.Internal, message: 'grpc: error while marshaling: string field contains invalid UTF-8' };
 
 /**
  * Whether all strings of a request are valid Unicode: a lone surrogate would arrive as another
  * character. Only top-level fields can be strings; keys and values are bytes.
  */
-function isText(request: unknown): boolean {
+function hasValidUnicode(request: unknown): boolean {
   for (const value of Object.values(request ?? {})) if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) return false;
   return true;
 }
@@ -422,7 +422,7 @@ function isText(request: unknown): boolean {
  * The error of a call that its caller aborted, by hand or by `AbortSignal.timeout`; the code tells
  * which.
  */
-function aborted(signal: AbortSignal, endpoint: string, unsent: boolean): EtcdError {
+function abortedCallError(signal: AbortSignal, endpoint: string, unsent: boolean): EtcdError {
   const reason: unknown = signal.reason;
   const timedOut = reason instanceof Error && reason.name === 'TimeoutError';
   return new EtcdError(new RpcError(timedOut ? errors.contextDeadlineExceeded : errors.contextCanceled, { unsent }), endpoint, reason);
@@ -438,7 +438,7 @@ function withCause(error: RpcError, unreachable: RpcError | undefined): RpcError
  * Waits for a promise that several callers share, until this caller's deadline.
  * @throws RpcError unsent, when the deadline passes or the signal fires first
  */
-function inTime<T>(shared: Promise<T>, deadline: number, signal: AbortSignal | undefined): Promise<T> {
+function awaitWithDeadline<T>(shared: Promise<T>, deadline: number, signal: AbortSignal | undefined): Promise<T> {
   if (deadline === Infinity && signal === undefined) return shared;
   return new Promise((resolve, reject) => {
     const stop = (status: Status) => () => {

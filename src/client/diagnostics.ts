@@ -23,8 +23,8 @@ export interface ConnectionChange {
   readonly state: 'connected' | 'disconnected';
 }
 
-export const callChannel = tracingChannel<CallTrace, CallTrace>('tsetcd.call');
-export const connectionChannel = channel('tsetcd.connection');
+export const callTracingChannel = tracingChannel<CallTrace, CallTrace>('tsetcd.call');
+export const connectionDiagnosticsChannel = channel('tsetcd.connection');
 
 /** `TracingChannel.hasSubscribers` exists from Node 20.13 on, but not in its types. */
-export const areCallsTraced = (): boolean => (callChannel as unknown as { readonly hasSubscribers: boolean }).hasSubscribers;
+export const areCallsTraced = (): boolean => (callTracingChannel as unknown as { readonly hasSubscribers: boolean }).hasSubscribers;

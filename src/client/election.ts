@@ -4,21 +4,21 @@
  */
 import type { ResponseHeader } from '../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { equalBytes, utf8 } from '../base/bytes.ts';
+import { equalBytes, utf8Bytes } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import type { GetAnswer } from './answers.ts';
-import { bytes, checkClient, compare, op, type Bytes, type Client } from './client.ts';
+import type { ClientGetResponse } from './answers.ts';
+import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from './client.ts';
 import { LeaseExpiredError, WatchCanceledError } from './errors.ts';
-import { HeldKey } from './held-key.ts';
-import { callOptions, checkOptions, waitOptions } from './known-options.ts';
-import { undoneWhenLate } from './late-writes.ts';
-import { leavable } from './leavable.ts';
-import { despiteOutages, isUnreachable } from './outage.ts';
-import { endTurn, holdTurn, leaveTurn, takeTurn } from './same-session.ts';
+import { LockKeyMonitor } from './held-key.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema } from './known-options.ts';
+import { withLateWriteCleanup } from './late-writes.ts';
+import { interruptibleGenerator } from './leavable.ts';
+import { retryWhileUnreachable, isUnreachableError } from './outage.ts';
+import { releaseLocalLock, setLocalLockKey, releaseLocalLockAfterDelete, acquireLocalLock } from './same-session.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
-import { either } from './signals.ts';
-import { deletePlace, enlist, joinKey, mayStay, waitForOlder, withdrawMs } from './turns.ts';
-import { revisionOf } from './revision.ts';
+import { combineAbortSignals } from './signals.ts';
+import { deleteWaiterKey, joinLockQueue, lockWaiterKey, isRetryableDeleteError, waitForEarlierWaiters, waiterKeyDeleteTimeoutMs } from './turns.ts';
+import { responseRevision } from './revision.ts';
 
 /**
  * Leader election under a prefix. The owner of the oldest key is the leader, and that key's value
@@ -34,12 +34,12 @@ export class Election {
   readonly #prefix: Uint8Array;
   #key: Uint8Array | undefined;
   #revision = 0;
-  #held: HeldKey | undefined;
+  #held: LockKeyMonitor | undefined;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an Election');
     this.#session = session;
-    this.#prefix = Buffer.concat([bytes(name, 'name'), utf8('/')]);
+    this.#prefix = Buffer.concat([argumentToBytes(name, 'name'), utf8Bytes('/')]);
   }
 
   /** This candidate's key while it is elected or waiting, else undefined. */
@@ -65,29 +65,29 @@ export class Election {
 
   /** Becomes a candidate, and resolves once elected. */
   async campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
-    checkOptions(options, waitOptions, 'campaign');
-    const key = joinKey(this.#prefix, this.#session.lease);
-    const wanted = bytes(value, 'value');
+    validateOptions(options, waitOptionSchema, 'campaign');
+    const key = lockWaiterKey(this.#prefix, this.#session.lease);
+    const wanted = argumentToBytes(value, 'value');
     options.signal?.throwIfAborted();
-    const { signal, release } = either(options.signal, this.#session.lost);
+    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     try {
       signal.throwIfAborted();
-      await takeTurn(this.#session, key, this, signal);
+      await acquireLocalLock(this.#session, key, this, signal);
       await this.#run(key, wanted, signal);
     } finally {
-      if (this.#key === undefined) endTurn(this.#session, key, this);
+      if (this.#key === undefined) releaseLocalLock(this.#session, key, this);
       release();
     }
   }
 
   async #run(key: Uint8Array, wanted: Uint8Array, signal: AbortSignal): Promise<void> {
     const client = this.#session.client;
-    const { response, revision } = await undoneWhenLate(
+    const { response, revision } = await withLateWriteCleanup(
       this.#session,
       key,
-      enlist(this.#session, this.#prefix, key, wanted, { signal }),
+      joinLockQueue(this.#session, this.#prefix, key, wanted, { signal }),
     ).catch(async (error: unknown) => {
-      if (this.#key === undefined) await leaveTurn(this.#session, key, this, (call) => deletePlace(client, key, undefined, call));
+      if (this.#key === undefined) await releaseLocalLockAfterDelete(this.#session, key, this, (call) => deleteWaiterKey(client, key, undefined, call));
       signal.throwIfAborted();
       throw error;
     });
@@ -98,21 +98,21 @@ export class Election {
       if (own !== undefined && !equalBytes(own.value, wanted)) await this.proclaim(wanted);
     }
     try {
-      await waitForOlder(client, this.#prefix, revision, { signal });
+      await waitForEarlierWaiters(client, this.#prefix, revision, { signal });
       const own = await client.getOne(key, { signal });
       if (own?.createRevision !== revision) throw new LeaseExpiredError('election: session is expired');
     } catch (error) {
-      await this.resign({ timeoutMs: withdrawMs }).catch(() => this.#forget(key));
+      await this.resign({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => this.#forget(key));
       signal.throwIfAborted();
       throw error;
     }
-    if (this.#held?.revision !== revision) this.#held = new HeldKey(this.#session, key, revision);
-    holdTurn(this.#session, key, this.#held);
+    if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, key, revision);
+    setLocalLockKey(this.#session, key, this.#held);
   }
 
   /** Changes the leader's value without a new election. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'proclaim');
+    validateOptions(options, callOptionSchema, 'proclaim');
     const key = this.#key;
     if (key === undefined) throw new Error('election: not leader');
     const response = await this.#session.client
@@ -131,7 +131,7 @@ export class Election {
    * can be elected as soon as one does.
    */
   async resign(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'resign');
+    validateOptions(options, callOptionSchema, 'resign');
     const key = this.#key;
     if (key === undefined) return;
     const revision = this.#revision;
@@ -146,8 +146,8 @@ export class Election {
     try {
       await (this.#held?.giveUp(() => remove(options)) ?? remove(options));
     } catch (error) {
-      if (!mayStay(error) || !isSame()) throw error;
-      const left = leaveTurn(this.#session, key, this, remove);
+      if (!isRetryableDeleteError(error) || !isSame()) throw error;
+      const left = releaseLocalLockAfterDelete(this.#session, key, this, remove);
       this.#forget(key);
       if (!(await left)) throw error;
     }
@@ -158,7 +158,7 @@ export class Election {
     this.#key = undefined;
     this.#held?.end();
     this.#held = undefined;
-    endTurn(this.#session, key, this);
+    releaseLocalLock(this.#session, key, this);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -167,8 +167,8 @@ export class Election {
 
   /** The leader's key and value; undefined when there is no leader. */
   async leader(options: CallOptions = {}): Promise<KeyValue | undefined> {
-    checkOptions(options, callOptions, 'leader');
-    return (await oldest(this.#session.client, this.#prefix, options)).kvs[0];
+    validateOptions(options, callOptionSchema, 'leader');
+    return (await getElectionLeader(this.#session.client, this.#prefix, options)).kvs[0];
   }
 
   /**
@@ -181,40 +181,40 @@ export class Election {
 }
 
 /** Reads the leader's pair: the one with the lowest create revision under the prefix. */
-export function oldest(client: Client, prefix: Uint8Array, options: CallOptions = {}): Promise<GetAnswer> {
+export function getElectionLeader(client: Client, prefix: Uint8Array, options: CallOptions = {}): Promise<ClientGetResponse> {
   return client.get(prefix, { ...options, prefix: true, sort: { by: 'CREATE', order: 'ASCEND' }, limit: 1 });
 }
 
 /** Observes an election without being a candidate. `prefix` must end in a slash. */
 export function observe(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<KeyValue, void, void> {
   checkClient(client, 'observe');
-  checkOptions(options, waitOptions, 'observe');
-  return leavable(options.signal, async function* (signal) {
+  validateOptions(options, waitOptionSchema, 'observe');
+  return interruptibleGenerator(options.signal, async function* (signal) {
     for await (const { kv } of responses(client, prefix, { signal })) yield kv;
   });
 }
 
 /** A leader's pair, and the header of the answer that contained it. */
-export interface Observed {
+export interface LeaderObservation {
   readonly kv: KeyValue;
   readonly header: ResponseHeader | undefined;
 }
 
 /** Like `observe`, with headers. */
-export function observeResponses(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<Observed, void, void> {
-  return leavable(options.signal, (signal) => responses(client, prefix, { signal }));
+export function observeLeaderWithHeaders(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<LeaderObservation, void, void> {
+  return interruptibleGenerator(options.signal, (signal) => responses(client, prefix, { signal }));
 }
 
-async function* responses(client: Client, prefix: Uint8Array, options: WaitOptions): AsyncGenerator<Observed, void, void> {
+async function* responses(client: Client, prefix: Uint8Array, options: WaitOptions): AsyncGenerator<LeaderObservation, void, void> {
   let told: KeyValue | undefined;
   while (options.signal?.aborted !== true) {
-    const read = (): Promise<GetAnswer> => oldest(client, prefix, { signal: options.signal });
-    const response = await (told === undefined ? read() : despiteOutages(read, options.signal)).catch((error: unknown) => {
+    const read = (): Promise<ClientGetResponse> => getElectionLeader(client, prefix, { signal: options.signal });
+    const response = await (told === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch((error: unknown) => {
       if (options.signal?.aborted !== true) throw error;
     });
     if (response === undefined) return;
     const [leader] = response.kvs;
-    const seen = revisionOf(response);
+    const seen = responseRevision(response);
     try {
       const found = leader === undefined ? await firstPut(client, prefix, seen + 1, options) : { kv: leader, header: response.header };
       if (found === undefined) return;
@@ -237,13 +237,13 @@ async function* responses(client: Client, prefix: Uint8Array, options: WaitOptio
       if (!deposed) return;
     } catch (error) {
       // No member was reachable, or the history was compacted meanwhile: read who leads now.
-      if (isUnreachable(error)) continue;
+      if (isUnreachableError(error)) continue;
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
     }
   }
 }
 
-async function firstPut(client: Client, prefix: Uint8Array, from: number, options: WaitOptions): Promise<Observed | undefined> {
+async function firstPut(client: Client, prefix: Uint8Array, from: number, options: WaitOptions): Promise<LeaderObservation | undefined> {
   const watcher = client.watch(prefix, { prefix: true, startRevision: from, noDelete: true, signal: options.signal });
   // Leaving the loop ends the watch.
   for await (const batch of watcher) for (const e of batch.events) if (e.kv !== undefined) return { kv: e.kv, header: batch.raw.header };

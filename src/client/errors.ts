@@ -1,7 +1,7 @@
 /** Typed errors of the client library. */
 import { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
-import { knowCopies } from '../base/copies.ts';
-import { closedStatus } from '../wire/channel-options.ts';
+import { enableCrossCopyInstanceof } from '../base/copies.ts';
+import { channelClosedStatus } from '../wire/channel-options.ts';
 
 /** Why a call failed, where etcd has no name for the reason. */
 type WireReason =
@@ -34,7 +34,7 @@ export type ErrorReason = ErrorName | WireReason | 'unknown';
  */
 export class EtcdError extends RpcError {
   static {
-    knowCopies(this, 'EtcdError');
+    enableCrossCopyInstanceof(this, 'EtcdError');
   }
 
   /** The name to switch on, such as `compacted`. */
@@ -49,7 +49,7 @@ export class EtcdError extends RpcError {
   constructor(cause: RpcError, endpoint: string, reason?: unknown) {
     super(cause.status, { cause: reason ?? cause, unsent: cause.unsent });
     this.name = 'EtcdError';
-    this.reason = reasonFor(cause.status, cause.unsent);
+    this.reason = classifyStatus(cause.status, cause.unsent);
     this.endpoint = endpoint;
   }
 }
@@ -57,7 +57,7 @@ export class EtcdError extends RpcError {
 const byText = new Map(Object.entries(errors).map(([name, s]) => [`${s.code} ${s.message}`, name as ErrorName]));
 
 /** The name of a status in etcd's error table. Code and text together identify an error. */
-export function reasonOf(status: Status): ErrorName | 'unknown' {
+export function etcdErrorName(status: Status): ErrorName | 'unknown' {
   return byText.get(`${status.code} ${status.message}`) ?? 'unknown';
 }
 
@@ -71,11 +71,11 @@ const byCode: Partial<Record<Code, ErrorReason>> = {
   [Code.Internal]: 'internal',
 };
 
-/** Like `reasonOf`; a status that is not in etcd's table is named by its code. */
-function reasonFor(status: Status, unsent: boolean): ErrorReason {
-  const name = reasonOf(status);
+/** Like `etcdErrorName`; a status that is not in etcd's table is named by its code. */
+function classifyStatus(status: Status, unsent: boolean): ErrorReason {
+  const name = etcdErrorName(status);
   if (name !== 'unknown') return name;
-  if (status.message === closedStatus.message) return 'clientClosed';
+  if (status.message === channelClosedStatus.message) return 'clientClosed';
   if (status.code === Code.Unavailable) return unsent ? 'unreachable' : 'connectionLost';
   return byCode[status.code] ?? 'unknown';
 }
@@ -89,7 +89,7 @@ export function isStaleToken(reason: ErrorReason): boolean {
  * The error of a call whose timeout was too short to find out that no member can be reached. It
  * names the endpoints that were tried.
  */
-export function unreachedInTime(endpoints: readonly string[], ms: number | undefined, error: RpcError): RpcError {
+export function unreachableDeadlineError(endpoints: readonly string[], ms: number | undefined, error: RpcError): RpcError {
   const cause = error.cause instanceof RpcError ? error.cause : undefined;
   const within = ms === undefined ? '' : ` within ${ms / 1000} s`;
   const message = `${error.status.message}: no member could be reached at ${endpoints.join(', ')}${within}`;
@@ -100,7 +100,7 @@ export function unreachedInTime(endpoints: readonly string[], ms: number | undef
 }
 
 /** The error of a call that found no member within `ms`. */
-export function unreached(endpoints: readonly string[], ms: number, cause: Status): EtcdError {
+export function unreachableError(endpoints: readonly string[], ms: number, cause: Status): EtcdError {
   const message = `no member could be reached at ${endpoints.join(', ')} within ${ms / 1000} s: ${cause.message}`;
   return new EtcdError(
     new RpcError({ code: Code.Unavailable, message }, { cause: new RpcError(cause), unsent: true }),
@@ -112,7 +112,7 @@ export function unreached(endpoints: readonly string[], ms: number, cause: Statu
  * Why a watch was refused. The server says it as text:
  * `rpc error: code = PermissionDenied desc = etcdserver: permission denied`.
  */
-export function reasonOfWatch(cancelReason: string): ErrorReason {
+export function parseWatchCancelReason(cancelReason: string): ErrorReason {
   const [, codeName, text = cancelReason] = /code = (\w+) desc = (.*)$/s.exec(cancelReason) ?? [];
   const code = codeName === undefined ? Code.Unknown : (Code[codeName as keyof typeof Code] ?? Code.Unknown);
   return byMessage.get(text) ?? byCode[code] ?? 'unknown';
@@ -122,7 +122,7 @@ const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [m
 /** The watch ended: its revision was compacted, or the server refused it. */
 export class WatchCanceledError extends Error {
   static {
-    knowCopies(this, 'WatchCanceledError');
+    enableCrossCopyInstanceof(this, 'WatchCanceledError');
   }
 
   /** Always `watch-canceled`. */
@@ -137,7 +137,7 @@ export class WatchCanceledError extends Error {
   constructor(reason: string, compactRevision: number) {
     super(reason);
     this.name = 'WatchCanceledError';
-    this.reason = compactRevision === 0 ? reasonOfWatch(reason) : 'compacted';
+    this.reason = compactRevision === 0 ? parseWatchCancelReason(reason) : 'compacted';
     this.compactRevision = compactRevision;
   }
 }
@@ -145,7 +145,7 @@ export class WatchCanceledError extends Error {
 /** The lease is gone: expired or revoked. */
 export class LeaseExpiredError extends Error {
   static {
-    knowCopies(this, 'LeaseExpiredError');
+    enableCrossCopyInstanceof(this, 'LeaseExpiredError');
   }
 
   /** Always `lease-expired`. */

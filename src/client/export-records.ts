@@ -13,29 +13,29 @@ import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { asBuffer } from '../base/bytes.ts';
 
-export const formatVersion = 1;
+export const exportFormatVersion = 1;
 
-export interface ExportHead {
-  readonly export: typeof formatVersion;
+export interface ExportHeader {
+  readonly export: typeof exportFormatVersion;
   readonly prefix?: string;
   readonly prefix_base64?: string;
   readonly revision: number;
 }
 
-function bytesAs(name: string, bytes: Uint8Array): Record<string, string> {
+function encodeBytesField(name: string, bytes: Uint8Array): Record<string, string> {
   const b = asBuffer(bytes);
   return isUtf8(bytes) ? { [name]: b.utf8Slice(0, b.length) } : { [`${name}_base64`]: b.toString('base64') };
 }
 
-export function headObject(prefix: Uint8Array, revision: number): object {
-  return { export: formatVersion, ...(prefix.length === 0 ? {} : bytesAs('prefix', prefix)), revision };
+export function exportHeaderRecord(prefix: Uint8Array, revision: number): object {
+  return { export: exportFormatVersion, ...(prefix.length === 0 ? {} : encodeBytesField('prefix', prefix)), revision };
 }
 
 /** @param ttlSeconds that the pair's lease was granted for */
-export function pairObject(kv: KeyValue, ttlSeconds: number): object {
+export function exportKeyValueRecord(kv: KeyValue, ttlSeconds: number): object {
   return {
-    ...bytesAs('key', kv.key),
-    ...bytesAs('value', kv.value),
+    ...encodeBytesField('key', kv.key),
+    ...encodeBytesField('value', kv.value),
     create_revision: kv.createRevision,
     mod_revision: kv.modRevision,
     version: kv.version,
@@ -43,4 +43,4 @@ export function pairObject(kv: KeyValue, ttlSeconds: number): object {
   };
 }
 
-export const endObject = { end: true };
+export const exportEndRecord = { end: true };

@@ -4,7 +4,7 @@
  * @param attempt  resolves with undefined when the next one shall be asked; a rejection ends all
  * @returns undefined when nobody answered
  */
-export function firstAnswer<T>(
+export function hedgeAttempts<T>(
   count: number,
   nextMs: number,
   attempt: (i: number, signal: AbortSignal) => Promise<T | undefined>,

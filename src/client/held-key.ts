@@ -7,11 +7,11 @@ import type { Client } from './client.ts';
 import type { Session, WaitOptions } from './session.ts';
 import { LeaseExpiredError, WatchCanceledError } from './errors.ts';
 import type { Watcher } from './watch.ts';
-import { isUnreachable } from './outage.ts';
-import { revisionOf } from './revision.ts';
-import { allowMany } from './signals.ts';
+import { isUnreachableError } from './outage.ts';
+import { responseRevision } from './revision.ts';
+import { allowManyAbortListeners } from './signals.ts';
 
-export class HeldKey {
+export class LockKeyMonitor {
   readonly key: Uint8Array;
   /** The create revision. A key of the same name with another one is not ours. */
   readonly revision: number;
@@ -27,7 +27,7 @@ export class HeldKey {
     const { lost } = session;
     if (lost.aborted) this.#lose();
     else {
-      allowMany(lost);
+      allowManyAbortListeners(lost);
       lost.addEventListener('abort', this.#lose);
       void this.#watch(session.client);
     }
@@ -113,7 +113,7 @@ export class HeldKey {
         return;
       } catch (error) {
         // The session decides how long the lock outlasts an outage.
-        if (isUnreachable(error)) continue;
+        if (isUnreachableError(error)) continue;
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
           this.#end(new LeaseExpiredError('the key of the lock can no longer be watched', { cause: error }));
           return;
@@ -122,7 +122,7 @@ export class HeldKey {
       try {
         const { kvs, header } = await client.get(this.key, { signal: this.#lost.signal });
         if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
-        from = revisionOf({ header }) + 1;
+        from = responseRevision({ header }) + 1;
       } catch {
         // No answer. The watch asks again, and the session's own timeout still applies.
       }

@@ -6,7 +6,7 @@ export function isLoopback(host: string): boolean {
 }
 
 /** The host of a member's URL. */
-export function hostOf(url: string): string {
+export function urlHostname(url: string): string {
   const [, bracketed, plain] = /^[a-z]+:\/\/(?:\[([^\]]*)\]|([^/:?#]*))/i.exec(url) ?? [];
   return bracketed ?? plain ?? '';
 }

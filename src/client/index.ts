@@ -8,13 +8,13 @@
  */
 import { connectGrpcJs } from '../wire/grpc-js-channel.ts';
 import { Client } from './client.ts';
-import { checkOptions } from './known-options.ts';
-import { channelTls, knownOptions, type ClientOptions, type ConnectOptions } from './options.ts';
-import { type ClusterHealth, type HealthOptions, whoIsThere } from './who-is-there.ts';
+import { validateOptions } from './known-options.ts';
+import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
+import { type ClusterHealth, type HealthOptions, checkCluster } from './who-is-there.ts';
 
 /** The default client port. */
 const defaultPort = 2379;
-const defaultReachMs = 10_000;
+const defaultReachTimeoutMs = 10_000;
 /** Twice the shortest ping interval that an etcd server allows. */
 const pingMs = 10_000;
 const pingTimeoutMs = 10_000;
@@ -23,7 +23,7 @@ const pingTimeoutMs = 10_000;
  * Adds the default port to `localhost` and `http://10.0.0.1`; endpoints with a port, and sockets,
  * stay unchanged.
  */
-function withPort(endpoint: string): string {
+function withDefaultPort(endpoint: string): string {
   const [, before, host, behind] = /^\s*(https?:\/\/)?([^/:[\]]+|\[[^\]]+\])(\/.*)?\s*$/i.exec(endpoint) ?? [];
   return host === undefined ? endpoint : `${before ?? ''}${host}:${defaultPort}${behind ?? ''}`;
 }
@@ -39,7 +39,7 @@ function withPort(endpoint: string): string {
  * @throws TypeError for unknown options; Node's own error for certificates that cannot be read
  */
 export function connect(options: ConnectOptions | string | readonly string[] = {}): Client {
-  return new Client(settingsOf(options));
+  return new Client(resolveClientOptions(options));
 }
 
 /**
@@ -49,12 +49,12 @@ export function connect(options: ConnectOptions | string | readonly string[] = {
  * @throws EtcdError when no endpoint lists the members
  */
 export function clusterHealth(options: ConnectOptions | string | readonly string[] = {}, more: HealthOptions = {}): Promise<ClusterHealth> {
-  return whoIsThere(settingsOf(options), more);
+  return checkCluster(resolveClientOptions(options), more);
 }
 
-function settingsOf(given: ConnectOptions | string | readonly string[] | null): ClientOptions {
-  const more = optionsOf(given);
-  checkOptions(more, knownOptions, 'connect');
+function resolveClientOptions(given: ConnectOptions | string | readonly string[] | null): ClientOptions {
+  const more = normalizeConnectOptions(given);
+  validateOptions(more, clientOptionSchema, 'connect');
   const { endpoints: where = `127.0.0.1:${defaultPort}` } = more;
   const endpoints: unknown = typeof where === 'string' ? where.split(',') : (where ?? [`127.0.0.1:${defaultPort}`]);
   if (!Array.isArray(endpoints) || endpoints.some((e) => typeof e !== 'string'))
@@ -62,15 +62,15 @@ function settingsOf(given: ConnectOptions | string | readonly string[] | null): 
   return {
     connect: connectGrpcJs,
     ...more,
-    reachTimeoutMs: more.reachTimeoutMs ?? defaultReachMs,
+    reachTimeoutMs: more.reachTimeoutMs ?? defaultReachTimeoutMs,
     keepaliveMs: more.keepaliveMs ?? pingMs,
     keepaliveTimeoutMs: more.keepaliveTimeoutMs ?? (more.keepaliveMs === undefined ? pingTimeoutMs : undefined),
-    tls: channelTls(more.tls),
-    endpoints: (endpoints as string[]).map(withPort),
+    tls: resolveChannelTls(more.tls),
+    endpoints: (endpoints as string[]).map(withDefaultPort),
   };
 }
 
-function optionsOf(given: ConnectOptions | string | readonly string[] | null): ConnectOptions {
+function normalizeConnectOptions(given: ConnectOptions | string | readonly string[] | null): ConnectOptions {
   if (typeof given === 'string' || Array.isArray(given)) return { endpoints: given as string | readonly string[] };
   if (given !== null && typeof given !== 'object') throw new TypeError(`connect takes endpoints or options, not a ${typeof given}`);
   return (given as ConnectOptions | null) ?? {};

@@ -5,7 +5,7 @@ import { errors, RpcError } from '../api/status.ts';
 import { emptyBytes } from '../base/bytes.ts';
 import type { Client } from './client.ts';
 import { EtcdError, WatchCanceledError } from './errors.ts';
-import { revisionOf } from './revision.ts';
+import { responseRevision } from './revision.ts';
 import { WatchClient, type Watcher } from './watch.ts';
 import { isTsetcdMember } from './written.ts';
 
@@ -16,7 +16,7 @@ export interface KeyChange {
   readonly omitted?: number | undefined;
 }
 
-export interface HistoryOptions {
+export interface KeyHistoryOptions {
   /** Default: the oldest revision that is not compacted. */
   readonly fromRevision?: number | undefined;
   /** Default: the current revision. A future revision counts as the current one. */
@@ -46,13 +46,13 @@ export interface KeyHistory {
 }
 
 /** Pause before the server is asked again how far the watch has come, ms. */
-const askAgainMs = 100;
+const progressPollMs = 100;
 
 /**
  * The longest history that is read from an etcd unless the user insists, revisions. For each 1,000
  * revisions that etcd sends to a watch, it reads all the remaining ones, and blocks writes meanwhile.
  */
-export const etcdRevisionsMax = 10_000;
+export const etcdHistoryRevisionsMax = 10_000;
 
 /** With a `limit`, at least this many of the newest revisions are read first. */
 const windowRevisionsMin = 2000;
@@ -62,7 +62,7 @@ const windowGrowth = 8;
 /** A revision that counts as compacted even in a new store, whose compacted revision is -1. */
 const alwaysCompacted = -2;
 
-interface Span extends HistoryOptions {
+interface RevisionRange extends KeyHistoryOptions {
   readonly from: number;
   readonly to: number;
 }
@@ -71,10 +71,10 @@ interface Span extends HistoryOptions {
  * Calls `visit` for each change in [from, to], oldest first. Resolves with the compacted revision
  * when `from` is compacted.
  */
-export async function eachChange(
+export async function forEachHistoryEvent(
   client: Client,
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
-  span: Pick<Span, 'from' | 'to' | 'timeoutMs' | 'signal'>,
+  span: Pick<RevisionRange, 'from' | 'to' | 'timeoutMs' | 'signal'>,
   visit: (change: KeyChange) => void,
 ): Promise<number | undefined> {
   // A stream of its own: other watches neither delay its progress notifications nor receive them.
@@ -94,7 +94,7 @@ export async function eachChange(
   let probe: Promise<unknown> | undefined;
   // When the key has no recent change, no event marks the end: a progress notification says that
   // everything was delivered.
-  const ask = setInterval(() => watches.requestProgress(), askAgainMs);
+  const ask = setInterval(() => watches.requestProgress(), progressPollMs);
   wait();
   try {
     for await (const batch of watcher) {
@@ -104,7 +104,7 @@ export async function eachChange(
       // more to deliver, so use the revision of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
       // The member has answered, but its notifications prove nothing.
-      if (batch.events.length === 0 && batch.revision < revisionOf(batch.raw))
+      if (batch.events.length === 0 && batch.revision < responseRevision(batch.raw))
         probe ??= hasCaughtUp(watches, watcher, span.to).then((has) => has && end('complete'));
     }
   } catch (error) {
@@ -134,7 +134,7 @@ async function hasCaughtUp(watches: WatchClient, watcher: Watcher, to: number): 
   for (;;) {
     const probe = watches.watch({ key, rangeEnd, startRevision: alwaysCompacted });
     let memberRevision = 0;
-    probe.onCreated = (response) => (memberRevision = revisionOf(response));
+    probe.onCreated = (response) => (memberRevision = responseRevision(response));
     const position = await new Promise<Position | undefined>((resolve) => {
       if (probe.ended) resolve(undefined);
       probe.onEnd = () => resolve({ next: watcher.nextRevision, origin: watcher.origin });
@@ -156,9 +156,9 @@ interface Position {
  * @param key  any key that the user may read
  */
 export async function isHistoryCostly(client: Client, key: Uint8Array, revision: number, timeoutMs: number): Promise<boolean> {
-  if (revision <= etcdRevisionsMax || (await isTsetcdMember(client, key, { timeoutMs }))) return false;
+  if (revision <= etcdHistoryRevisionsMax || (await isTsetcdMember(client, key, { timeoutMs }))) return false;
   try {
-    await client.call(KV.range, { key, revision: revision - etcdRevisionsMax, countOnly: true }, { timeoutMs });
+    await client.call(KV.range, { key, revision: revision - etcdHistoryRevisionsMax, countOnly: true }, { timeoutMs });
     return true;
   } catch (error) {
     if (error instanceof EtcdError && error.reason === 'compacted') return false;
@@ -170,7 +170,7 @@ export async function isHistoryCostly(client: Client, key: Uint8Array, revision:
  * The changes of a key in [from, to]. When `from` is compacted, resolves with the first revision
  * that is still available.
  */
-async function changesOf(client: Client, key: Uint8Array, span: Span): Promise<{ changes: KeyChange[]; more: boolean } | number> {
+async function readKeyChanges(client: Client, key: Uint8Array, span: RevisionRange): Promise<{ changes: KeyChange[]; more: boolean } | number> {
   const { limit = Infinity, valueBytesMax = Infinity } = span;
   const changes: KeyChange[] = [];
   let more = false;
@@ -179,7 +179,7 @@ async function changesOf(client: Client, key: Uint8Array, span: Span): Promise<{
     changes.splice(0, changes.length - limit);
     more = true;
   };
-  const compacted = await eachChange(client, { key, rangeEnd: new Uint8Array(0) }, span, (change) => {
+  const compacted = await forEachHistoryEvent(client, { key, rangeEnd: new Uint8Array(0) }, span, (change) => {
     const { kv, deleted } = change;
     const { length } = kv.value;
     // The event's own `kv.key` is a view that would keep the whole message in memory, so use `key`.
@@ -192,20 +192,20 @@ async function changesOf(client: Client, key: Uint8Array, span: Span): Promise<{
 }
 
 /** @throws EtcdError, WatchCanceledError */
-export async function keyHistory(client: Client, key: Uint8Array, options: HistoryOptions): Promise<KeyHistory> {
+export async function readKeyHistory(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {
   const { timeoutMs, signal } = options;
   const now = await client.call(KV.range, { key }, { timeoutMs, signal });
-  const newest = revisionOf(now);
+  const newest = responseRevision(now);
   // A future revision would make the watch wait for it.
   const to = Math.min(options.toRevision || newest, newest);
   // An existing key has not changed since its last write. So the watch can end with that event,
   // even if a proxy does not answer progress requests.
   const last = Math.min(to, now.kvs[0]?.modRevision ?? to);
   let from = Math.max(1, options.fromRevision ?? 0);
-  // The newest changes may be enough, and are much cheaper to read from an etcd (`etcdRevisionsMax`).
+  // The newest changes may be enough, and are much cheaper to read from an etcd (`etcdHistoryRevisionsMax`).
   const { limit = Infinity } = options;
   for (let window = Math.max(windowRevisionsMin, 2 * limit); last - window > from; window *= windowGrowth) {
-    const found = await changesOf(client, key, { ...options, from: last - window, to: last });
+    const found = await readKeyChanges(client, key, { ...options, from: last - window, to: last });
     if (typeof found === 'number') break;
     if (found.more) return { ...found, compacted: 0 };
   }
@@ -215,7 +215,7 @@ export async function keyHistory(client: Client, key: Uint8Array, options: Histo
     if (from > to && compacted !== to) return { changes: [], compacted, more: false };
     // If everything is compacted, nothing has changed since, and no event would ever come.
     const isOver = from > to || (compacted > 0 && from > last);
-    const found = isOver ? { changes: [], more: false } : await changesOf(client, key, { ...options, from, to: from > last ? to : last });
+    const found = isOver ? { changes: [], more: false } : await readKeyChanges(client, key, { ...options, from, to: from > last ? to : last });
     if (typeof found !== 'number') {
       if (compacted === 0) return { ...found, compacted };
       const left = await client.call(KV.range, { key, revision: compacted }, { timeoutMs, signal });

@@ -4,12 +4,12 @@
  */
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { hostPort } from '../wire/channel-options.ts';
-import { ClientTls } from '../wire/client-tls.ts';
+import { splitTcpAddress } from '../wire/channel-options.ts';
+import { ClientTlsContext } from '../wire/client-tls.ts';
 import { parseEndpoint } from './options.ts';
-import { hasAddress, type Looking, type Validity } from './visit.ts';
+import { isHostResolvable, type ProbeOptions, type CertValidityPeriod } from './visit.ts';
 
-export interface Knock {
+export interface PeerPortProbe {
   readonly url: string;
   /**
    * `open`: connections are accepted. `closed`: the machine answers that nothing listens there.
@@ -21,7 +21,7 @@ export interface Knock {
   /** Why the port is not open. */
   readonly why: string;
   /** The certificate that the member presented, with TLS. */
-  readonly certificate?: Validity | undefined;
+  readonly certificate?: CertValidityPeriod | undefined;
 }
 
 const closed: Readonly<Record<string, string>> = {
@@ -29,7 +29,7 @@ const closed: Readonly<Record<string, string>> = {
   ENOENT: 'no socket there',
 };
 /** Errors after which nobody knows whether the machine runs: a firewall causes these, too. */
-const silent: Readonly<Record<string, string>> = {
+const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'no answer',
   EHOSTUNREACH: 'no route there',
   EHOSTDOWN: 'no route there',
@@ -39,11 +39,11 @@ const silent: Readonly<Record<string, string>> = {
  * What a failed connection says. A name may have several addresses, and this machine no network for
  * some of them: then the others count.
  */
-export function doorOf(error: NodeJS.ErrnoException): Pick<Knock, 'door' | 'why'> {
+export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortProbe, 'door' | 'why'> {
   const errors = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [error];
   for (const [door, reasons] of [
     ['closed', closed],
-    ['silent', silent],
+    ['silent', inconclusiveErrorCodes],
   ] as const) {
     const why = errors.flatMap(({ code = '' }) => reasons[code] ?? [])[0];
     if (why !== undefined) return { door, why };
@@ -52,22 +52,22 @@ export function doorOf(error: NodeJS.ErrnoException): Pick<Knock, 'door' | 'why'
   return { door: 'unclear', why: first.code === 'ENETUNREACH' ? 'this machine has no network that leads there' : first.message };
 }
 
-export async function knock(url: string, looking: Looking): Promise<Knock> {
+export async function probePeerPort(url: string, looking: ProbeOptions): Promise<PeerPortProbe> {
   const target = parseEndpoint(url, false);
-  const where = target.unix ? { path: target.address } : hostPort(target.address);
-  if ('host' in where && isIP(where.host) === 0 && !(await hasAddress(where.host, looking)))
+  const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
+  if ('host' in where && isIP(where.host) === 0 && !(await isHostResolvable(where.host, looking)))
     return { url, door: 'unclear', why: `the name ${where.host} has no address here` };
   return new Promise((resolve) => {
     let isOpen = false;
-    let certificate: Validity | undefined;
-    const finish = (door: Knock['door'], why: string): void => {
+    let certificate: CertValidityPeriod | undefined;
+    const finish = (door: PeerPortProbe['door'], why: string): void => {
       clearTimeout(timer);
       socket.destroy();
       resolve({ url, door, why, certificate });
     };
     const timer = setTimeout(() => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'), looking.lookMs);
     const socket = target.secure
-      ? connectTls({ ...where, rejectUnauthorized: false, ...contextOf(looking) }, () => {
+      ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(looking) }, () => {
           // The legacy form of the certificate: Node returns the X509Certificate only once.
           const shown = (socket as ReturnType<typeof connectTls>).getPeerCertificate();
           certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
@@ -81,16 +81,16 @@ export async function knock(url: string, looking: Looking): Promise<Knock> {
       if (!target.secure) finish('open', '');
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      const { door, why } = isOpen ? ({ door: 'open', why: '' } as const) : doorOf(error);
+      const { door, why } = isOpen ? ({ door: 'open', why: '' } as const) : portStateFromError(error);
       finish(door, why);
     });
   });
 }
 
 /** Presents the client's certificate if it has one, since members log every handshake without. */
-function contextOf({ client }: Looking): { secureContext?: ClientTls['context'] } {
+function probeTlsContext({ client }: ProbeOptions): { secureContext?: ClientTlsContext['context'] } {
   try {
-    return { secureContext: new ClientTls({ cert: client.tls?.cert, key: client.tls?.key, insecureSkipVerify: true }).context };
+    return { secureContext: new ClientTlsContext({ cert: client.tls?.cert, key: client.tls?.key, insecureSkipVerify: true }).context };
   } catch {
     return {};
   }

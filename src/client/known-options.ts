@@ -6,16 +6,16 @@ import { editDistance } from '../base/edit-distance.ts';
 import type { CallOptions } from '../wire/channel.ts';
 
 /** The type that an option must have. `true`: not checked here. */
-type Kind = true | 'number' | 'boolean' | 'function' | 'signal';
-type KnownNames = Readonly<Record<string, Kind>>;
+type OptionKind = true | 'number' | 'boolean' | 'function' | 'signal';
+type KnownNames = Readonly<Record<string, OptionKind>>;
 /** The option names of an interface. With `satisfies`, the compiler reports a missing one. */
-export type Known<T> = Readonly<Record<keyof T & string, Kind>>;
+export type OptionSchema<T> = Readonly<Record<keyof T & string, OptionKind>>;
 
-export const callOptions = { metadata: true, timeoutMs: 'number', signal: 'signal' } as const satisfies Known<CallOptions>;
-export const waitOptions = { signal: 'signal' } as const;
+export const callOptionSchema = { metadata: true, timeoutMs: 'number', signal: 'signal' } as const satisfies OptionSchema<CallOptions>;
+export const waitOptionSchema = { signal: 'signal' } as const;
 
 /** Names that other libraries use for these options. */
-const otherNames: Readonly<Record<string, string>> = {
+const optionAliases: Readonly<Record<string, string>> = {
   hosts: 'endpoints',
   host: 'endpoints',
   endpoint: 'endpoints',
@@ -35,7 +35,7 @@ const otherNames: Readonly<Record<string, string>> = {
  * @param what  the function that has these options, such as `get` or `connect`
  * @throws TypeError that names the wrong option and the likely intended one, or the expected type
  */
-export function checkOptions(options: object, known: KnownNames, what: string): void {
+export function validateOptions(options: object, known: KnownNames, what: string): void {
   // Numbers are accepted, since `keys.map(getText)` passes an index as second argument.
   if (options === null || typeof options === 'string' || typeof options === 'function')
     throw new TypeError(`the options of ${what} must be an object, not ${options === null ? 'null' : `a ${typeof options}`}`);
@@ -44,14 +44,14 @@ export function checkOptions(options: object, known: KnownNames, what: string): 
     if (value === undefined) continue;
     if (!Object.hasOwn(known, name)) throw new TypeError(`${what} has no option ${JSON.stringify(name)}${hint(name, known)}`);
     const kind = known[name];
-    if (kind !== true && kind !== undefined && value !== null && !isA(kind, value))
-      throw new TypeError(`the ${name} must be ${words[kind]}, not ${typeof value}`);
+    if (kind !== true && kind !== undefined && value !== null && !matchesKind(kind, value))
+      throw new TypeError(`the ${name} must be ${kindDescriptions[kind]}, not ${typeof value}`);
   }
 }
 
-const words = { number: 'a number', boolean: 'true or false', function: 'a function', signal: 'an AbortSignal' } as const;
+const kindDescriptions = { number: 'a number', boolean: 'true or false', function: 'a function', signal: 'an AbortSignal' } as const;
 
-function isA(kind: Exclude<Kind, true>, value: unknown): boolean {
+function matchesKind(kind: Exclude<OptionKind, true>, value: unknown): boolean {
   // `instanceof` fails in test runners, which have their own AbortSignal class.
   if (kind === 'signal') return typeof (value as Partial<AbortSignal>).addEventListener === 'function';
   return typeof value === kind && !Number.isNaN(value);
@@ -60,7 +60,7 @@ function isA(kind: Exclude<Kind, true>, value: unknown): boolean {
 function hint(name: string, known: KnownNames): string {
   const names = Object.keys(known);
   const isKnown = (other: string): boolean => names.includes(/^\w+/.exec(other)?.[0] ?? '');
-  const other = otherNames[name];
+  const other = optionAliases[name];
   if (other !== undefined && isKnown(other)) return `: ${name} is called ${other} here`;
   if (name === 'timeout' && isKnown('requestTimeoutMs')) return ': timeout is called requestTimeoutMs here';
   if (/^timeout/.test(name) && isKnown('signal')) return ': use signal: AbortSignal.timeout(ms)';

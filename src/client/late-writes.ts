@@ -4,11 +4,11 @@
  * else for as long as its session lives.
  */
 import { compare, op } from './client.ts';
-import { mayBeDone } from './retry.ts';
-import { endTurn, takeTurnFor } from './same-session.ts';
+import { mayWriteHaveApplied } from './retry.ts';
+import { releaseLocalLock, acquireLocalLockForCleanup } from './same-session.ts';
 import type { Session } from './session.ts';
-import { either } from './signals.ts';
-import { removeUnwanted } from './turns.ts';
+import { combineAbortSignals } from './signals.ts';
+import { deleteAbandonedKey } from './turns.ts';
 
 /**
  * How long a late write is expected, ms. TCP repeats what a machine has not acknowledged for about
@@ -17,42 +17,42 @@ import { removeUnwanted } from './turns.ts';
 const lateMsMax = 15 * 60_000;
 
 /** The keys of each session that are watched for late writes. */
-const expected = new WeakMap<Session, Set<string>>();
+const monitoredKeys = new WeakMap<Session, Set<string>>();
 
 /**
  * Passes on the result of a write that creates a session's own key. If the write fails and nobody
  * knows whether it was done, the key is deleted whenever it appears.
  */
-export async function undoneWhenLate<T>(session: Session, key: Uint8Array, write: Promise<T>): Promise<T> {
+export async function withLateWriteCleanup<T>(session: Session, key: Uint8Array, write: Promise<T>): Promise<T> {
   try {
     return await write;
   } catch (error) {
-    if (mayBeDone(error)) void removeWhenLate(session, key);
+    if (mayWriteHaveApplied(error)) void deleteIfWrittenLate(session, key);
     throw error;
   }
 }
 
-async function removeWhenLate(session: Session, key: Uint8Array): Promise<void> {
+async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<void> {
   const { client } = session;
-  const keys = expected.get(session) ?? new Set();
-  expected.set(session, keys);
+  const keys = monitoredKeys.get(session) ?? new Set();
+  monitoredKeys.set(session, keys);
   const name = Buffer.from(key).toString('latin1');
   if (keys.has(name)) return;
   keys.add(name);
   const over = new AbortController();
   const timer = setTimeout(() => over.abort(), lateMsMax);
   timer.unref?.();
-  const { signal, release } = either(session.lost, over.signal);
+  const { signal, release } = combineAbortSignals(session.lost, over.signal);
   try {
     for await (const { events } of client.watch(key, { noDelete: true, signal }))
       for (const { kv } of events) {
         // Most keys that appear are those of later owners, and gone again soon.
         if (kv === undefined || (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision) continue;
         const me = {};
-        if (!(await takeTurnFor(session, key, kv.createRevision, me, signal))) continue;
+        if (!(await acquireLocalLockForCleanup(session, key, kv.createRevision, me, signal))) continue;
         const asCreated = compare.createRevision(key, '=', kv.createRevision);
-        await removeUnwanted(session, (options) => client.txn().if(asCreated).then(op.delete(key)).commit(options));
-        endTurn(session, key, me);
+        await deleteAbandonedKey(session, (options) => client.txn().if(asCreated).then(op.delete(key)).commit(options));
+        releaseLocalLock(session, key, me);
       }
   } catch {
     // The session or the client ended, or the key may not be watched.

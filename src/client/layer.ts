@@ -4,9 +4,9 @@
  * affects reads, writes, watches, leases, locks and elections alike.
  */
 import type { MethodDef } from '../api/gen/methods.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import type { Slot } from './balancer.ts';
+import type { BalancerEndpoint } from './balancer.ts';
 import type { LeaseClock } from './options.ts';
 
 /** Carries the calls of a client: its connection, or a layer that changes them. */
@@ -14,21 +14,21 @@ export interface CallLayer {
   /** The endpoints in use. */
   endpoints: readonly string[];
   /** A unary call with failover. @throws EtcdError */
-  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res>;
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res>;
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. @internal */
-  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }>;
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }>;
   /**
    * Reports that a stream failed, so that the next one uses another endpoint.
    * @param hangs  the member gives no sign of life, although its connection is still open
    * @internal
    */
-  streamFailed(slot: Slot, hangs?: boolean): void;
+  streamFailed(slot: BalancerEndpoint, hangs?: boolean): void;
   /**
    * The etcd version of the member behind a stream. Absent where the member is part of this program.
    * @throws RpcError
    * @internal
    */
-  readonly versionOf?: ((slot: Slot, options: CallOptions) => Promise<string>) | undefined;
+  readonly versionOf?: ((slot: BalancerEndpoint, options: CallOptions) => Promise<string>) | undefined;
   /** Logs in now rather than with the first call. @throws EtcdError */
   login(timeoutMs: number): Promise<void>;
   /**
@@ -56,7 +56,7 @@ export interface CallLayer {
  * A layer that changes nothing: the base class of those that do. Closing it closes the layer below,
  * too.
  */
-export abstract class PassLayer implements CallLayer {
+export abstract class PassThroughLayer implements CallLayer {
   protected readonly below: CallLayer;
 
   constructor(below: CallLayer) {
@@ -71,15 +71,15 @@ export abstract class PassLayer implements CallLayer {
     this.below.endpoints = endpoints;
   }
 
-  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
     return this.below.call(method, request, options);
   }
 
-  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }> {
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
     return this.below.stream(method, options);
   }
 
-  streamFailed(slot: Slot, hangs?: boolean): void {
+  streamFailed(slot: BalancerEndpoint, hangs?: boolean): void {
     this.below.streamFailed(slot, hangs);
   }
 

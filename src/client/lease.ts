@@ -5,12 +5,12 @@ import { Code, errors, RpcError } from '../api/status.ts';
 import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { timerMsMax } from '../wire/channel-options.ts';
-import type { Slot } from './balancer.ts';
+import type { BalancerEndpoint } from './balancer.ts';
 import { sleep } from './connection.ts';
-import { EtcdError, isStaleToken, LeaseExpiredError, reasonOf, unreached } from './errors.ts';
+import { EtcdError, isStaleToken, LeaseExpiredError, etcdErrorName, unreachableError } from './errors.ts';
 import type { CallLayer } from './layer.ts';
 import type { LeaseClock } from './options.ts';
-import { attemptsMax, mayRetry } from './retry.ts';
+import { retryRoundsMax, isCallRetryable } from './retry.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -19,14 +19,14 @@ const resumeMs = 500;
  * its power closes no connection. The old stream stays open until one of them answers, since the
  * cluster may only be slow. Doubled each time that all endpoints were silent.
  */
-const silentMs = 2000;
+const responseTimeoutMs = 2000;
 /** Pause before a single renewal is tried again, ms. */
-const onceMs = 50;
+const renewOnceRetryMs = 50;
 /**
  * Renewals that are due within this time are sent now, ms. A program with thousands of leases then
  * looks through them a few times a second, not once for each.
  */
-const togetherMs = 100;
+const renewalBatchWindowMs = 100;
 
 /** A lease that is being renewed. */
 export class KeptLease {
@@ -68,9 +68,9 @@ export class KeptLease {
 }
 
 /** A stream to one member. */
-interface Line {
+interface KeepAliveStream {
   readonly stream: ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
-  readonly slot: Slot;
+  readonly slot: BalancerEndpoint;
   /**
    * When the unanswered renewals of each lease were sent, in order. Another one is sent only after a
    * third of the TTL: a member that is behind with thousands of them would never catch up otherwise.
@@ -94,10 +94,10 @@ export class LeaseKeeper {
   readonly #connection: CallLayer;
   readonly #leases = new Map<bigint, Set<KeptLease>>();
   /** The open streams: the one in use, and those that were silent before it was opened. */
-  readonly #lines = new Set<Line>();
-  #line: Line | undefined;
+  readonly #streams = new Set<KeepAliveStream>();
+  #currentStream: KeepAliveStream | undefined;
   /** How many streams in a row were silent. */
-  #silences = 0;
+  #timeoutCount = 0;
   #opening = false;
   #timer: Timer | undefined;
   /** When the timer fires, on the monotonic clock. */
@@ -120,7 +120,7 @@ export class LeaseKeeper {
     else same.add(kept);
     this.#send(id);
     kept.nextAt += resumeMs;
-    if (this.#line === undefined) void this.#open();
+    if (this.#currentStream === undefined) void this.#open();
     this.#wakeBy(Math.min(kept.nextAt, kept.deadline));
     return kept;
   }
@@ -136,7 +136,7 @@ export class LeaseKeeper {
     const end = options.timeoutMs === undefined ? Infinity : began + options.timeoutMs;
     for (let attempt = 1; ; attempt++) {
       const left = end - performance.now();
-      let slot: Slot | undefined;
+      let slot: BalancerEndpoint | undefined;
       try {
         const opened = await this.#connection.stream(
           LeaseRpc.leaseKeepAlive,
@@ -147,13 +147,13 @@ export class LeaseKeeper {
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         const failure = slot === undefined ? error : new EtcdError(error, slot.endpoint.text);
-        const stale = isStaleToken(reasonOf(error.status)) && this.#connection.forgetToken();
-        const away = error.code === Code.Internal || mayRetry(error, false, this.#connection.endpoints.length);
-        if ((!stale && !away) || attempt >= attemptsMax || this.#connection.closed || performance.now() + onceMs >= end) throw failure;
+        const stale = isStaleToken(etcdErrorName(error.status)) && this.#connection.forgetToken();
+        const away = error.code === Code.Internal || isCallRetryable(error, false, this.#connection.endpoints.length);
+        if ((!stale && !away) || attempt >= retryRoundsMax || this.#connection.closed || performance.now() + renewOnceRetryMs >= end) throw failure;
         const { reachTimeoutMs = Infinity, endpoints } = this.#connection;
-        if (away && performance.now() - began >= reachTimeoutMs) throw unreached(endpoints, reachTimeoutMs, error.status);
+        if (away && performance.now() - began >= reachTimeoutMs) throw unreachableError(endpoints, reachTimeoutMs, error.status);
         if (away && slot !== undefined) this.#connection.streamFailed(slot);
-        await sleep(onceMs, options.signal);
+        await sleep(renewOnceRetryMs, options.signal);
       }
     }
   }
@@ -205,13 +205,13 @@ export class LeaseKeeper {
   }
 
   /** Closes all other streams. */
-  #keepOnly(line: Line | undefined): void {
-    this.#line = line;
-    for (const other of this.#lines) if (other !== line) this.#close(other);
+  #keepOnly(line: KeepAliveStream | undefined): void {
+    this.#currentStream = line;
+    for (const other of this.#streams) if (other !== line) this.#close(other);
   }
 
-  #close(line: Line): void {
-    this.#lines.delete(line);
+  #close(line: KeepAliveStream): void {
+    this.#streams.delete(line);
     line.stream.onEnd = undefined;
     line.stream.onMessage = undefined;
     line.stream.cancel();
@@ -230,7 +230,7 @@ export class LeaseKeeper {
           this.expire(kept);
           continue;
         }
-        if (kept.nextAt <= now + togetherMs) {
+        if (kept.nextAt <= now + renewalBatchWindowMs) {
           everyMs = Math.min(everyMs, kept.everyMs);
           // If no answer comes, try again soon.
           kept.nextAt = now + resumeMs;
@@ -240,21 +240,21 @@ export class LeaseKeeper {
       if (everyMs < Infinity) this.#send(id, everyMs);
     }
     if (this.#leases.size === 0) return;
-    if (this.#isSilent(now)) {
-      this.#silences++;
-      this.#line = undefined;
-      for (const { slot } of this.#lines) this.#connection.streamFailed(slot);
-      const [oldest] = this.#lines;
-      if (oldest !== undefined && this.#lines.size >= this.#connection.endpoints.length) this.#close(oldest);
+    if (this.#isUnresponsive(now)) {
+      this.#timeoutCount++;
+      this.#currentStream = undefined;
+      for (const { slot } of this.#streams) this.#connection.streamFailed(slot);
+      const [oldest] = this.#streams;
+      if (oldest !== undefined && this.#streams.size >= this.#connection.endpoints.length) this.#close(oldest);
     }
-    if (this.#line === undefined) void this.#open();
+    if (this.#currentStream === undefined) void this.#open();
     this.#wakeBy(next);
   }
 
   /** Renews a lease, unless that was asked for within the last `everyMs` and is still unanswered. */
   #send(id: bigint, everyMs = Infinity): void {
-    if (this.#line === undefined) return;
-    const { stream, sentAt } = this.#line;
+    if (this.#currentStream === undefined) return;
+    const { stream, sentAt } = this.#currentStream;
     const now = this.clock.mono();
     const sent = sentAt.get(id);
     if (sent === undefined) sentAt.set(id, [now]);
@@ -264,13 +264,13 @@ export class LeaseKeeper {
   }
 
   /** Whether the member has answered nothing for too long, and there is another one to ask. */
-  #isSilent(now: number): boolean {
+  #isUnresponsive(now: number): boolean {
     const { length } = this.#connection.endpoints;
-    if (this.#line === undefined || length < 2) return false;
-    const patienceMs = silentMs * 2 ** Math.floor(this.#silences / length);
+    if (this.#currentStream === undefined || length < 2) return false;
+    const patienceMs = responseTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
     // Renewals are answered in order, so the first one has waited longest.
-    const [[first = now] = []] = this.#line.sentAt.values();
-    return now - Math.max(first, this.#line.heardAt) >= patienceMs;
+    const [[first = now] = []] = this.#currentStream.sentAt.values();
+    return now - Math.max(first, this.#currentStream.heardAt) >= patienceMs;
   }
 
   async #open(): Promise<void> {
@@ -279,13 +279,13 @@ export class LeaseKeeper {
     try {
       const { stream, slot } = await this.#connection.stream(LeaseRpc.leaseKeepAlive);
       // An earlier member may have answered meanwhile.
-      if (this.#leases.size === 0 || this.#line !== undefined) {
+      if (this.#leases.size === 0 || this.#currentStream !== undefined) {
         stream.cancel();
         return;
       }
       const line = { stream, slot, sentAt: new Map<bigint, number[]>(), heardAt: this.clock.mono() };
-      this.#lines.add(line);
-      this.#line = line;
+      this.#streams.add(line);
+      this.#currentStream = line;
       stream.onMessage = (m) => this.#onMessage(line, m);
       stream.onEnd = () => this.#onEnd(line);
       for (const id of this.#leases.keys()) this.#send(id);
@@ -300,9 +300,9 @@ export class LeaseKeeper {
     }
   }
 
-  #onMessage(line: Line, m: LeaseKeepAliveResponse): void {
+  #onMessage(line: KeepAliveStream, m: LeaseKeepAliveResponse): void {
     this.#keepOnly(line);
-    this.#silences = 0;
+    this.#timeoutCount = 0;
     line.heardAt = this.clock.mono();
     // The lease was renewed before the answer came, at the earliest when the request was sent.
     const sent = line.sentAt.get(m.ID);
@@ -323,8 +323,8 @@ export class LeaseKeeper {
     }
   }
 
-  #onEnd(line: Line): void {
-    this.#lines.delete(line);
+  #onEnd(line: KeepAliveStream): void {
+    this.#streams.delete(line);
     line.stream.onMessage = undefined;
     if (this.#connection.closed) {
       this.close();
@@ -332,8 +332,8 @@ export class LeaseKeeper {
     }
     this.#connection.streamFailed(line.slot);
     // Renewals continue on another stream already.
-    if (this.#line !== undefined && this.#line !== line) return;
-    this.#line = undefined;
+    if (this.#currentStream !== undefined && this.#currentStream !== line) return;
+    this.#currentStream = undefined;
     this.#connection.forgetToken();
     void sleep(resumeMs, this.#abort.signal).then(
       () => this.#tick(),

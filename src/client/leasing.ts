@@ -24,18 +24,18 @@ import {
 } from '../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { errors, RpcError } from '../api/status.ts';
-import { copyBytes, emptyBytes, isOpenEnd, latin1, utf8, utf8Text } from '../base/bytes.ts';
+import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import { bytes, checkClient, Client, type Bytes } from './client.ts';
+import { argumentToBytes, checkClient, Client, type Bytes } from './client.ts';
 import { Session } from './session.ts';
 import { sleep } from './connection.ts';
 import { EtcdError } from './errors.ts';
-import { type CallLayer, PassLayer } from './layer.ts';
-import { either } from './signals.ts';
+import { type CallLayer, PassThroughLayer } from './layer.ts';
+import { combineAbortSignals } from './signals.ts';
 import type { Watcher } from './watch.ts';
-import { revisionOf } from './revision.ts';
+import { responseRevision } from './revision.ts';
 
 /** Maximum number of keys owned at a time: each costs a watch here, and a key in the store. */
 const ownedMax = 4096;
@@ -43,16 +43,16 @@ const ownedMax = 4096;
  * How long a key is not taken again after another client wanted it, as in etcd's client: it is
  * probably being written.
  */
-const restMs = 2000;
+const reacquireCooldownMs = 2000;
 /**
  * TTL of the session that owns the keys: writers may have to wait this long for an owner that died.
  */
 const sessionTtlSeconds = 60;
-const revokeMark = 'REVOKE';
+const revokeMarker = 'REVOKE';
 /** The longest time that Node's timers accept. */
 const timerMsMax = 2 ** 31 - 1;
 
-interface Owned {
+interface OwnedKey {
   /** The create revision of the leasing key. */
   readonly revision: number;
   readonly watcher: Watcher;
@@ -67,21 +67,21 @@ interface Owned {
   stale: boolean;
 }
 
-interface Taking {
+interface PendingAcquisition {
   readonly id: string;
   spoiled: boolean;
 }
 
-export class LeasingLayer extends PassLayer {
+export class LeasingLayer extends PassThroughLayer {
   readonly #prefix: Uint8Array;
   readonly #client: Client;
-  readonly #owned = new Map<string, Owned>();
+  readonly #owned = new Map<string, OwnedKey>();
   /**
    * Keys that are being taken. A write by this client meanwhile makes the value just read useless.
    */
-  readonly #taking = new Set<Taking>();
+  readonly #acquiring = new Set<PendingAcquisition>();
   /** From a key to the time when it may be taken again. */
-  readonly #resting = new Map<string, number>();
+  readonly #cooldowns = new Map<string, number>();
   #session: Promise<Session> | undefined;
   /** The session that owns the keys, once it exists. */
   #owner: Session | undefined;
@@ -90,7 +90,7 @@ export class LeasingLayer extends PassLayer {
 
   constructor(below: CallLayer, prefix: Bytes) {
     super(below);
-    this.#prefix = bytes(prefix, 'prefix');
+    this.#prefix = argumentToBytes(prefix, 'prefix');
     this.#client = new Client(below);
   }
 
@@ -99,7 +99,7 @@ export class LeasingLayer extends PassLayer {
     return this.#owned.size;
   }
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
     const answer = await this.#dispatch(method.path, request, options);
     if (answer === undefined) return this.below.call(method, request, options);
     return answer as Res;
@@ -116,16 +116,16 @@ export class LeasingLayer extends PassLayer {
   async #dispatch(path: string, request: unknown, options: CallOptions | undefined): Promise<unknown> {
     switch (path) {
       case KV.range.path:
-        return this.#range(request as Init<RangeRequest>, options);
+        return this.#range(request as MessageInit<RangeRequest>, options);
       case KV.put.path: {
-        const put = request as Init<PutRequest>;
+        const put = request as MessageInit<PutRequest>;
         const txn = await this.#write({ success: [{ requestPut: put }] }, options, (id, owned, revision) =>
           this.#afterPut(put, id, owned, revision),
         );
         return { ...txn.responses[0]?.responsePut, header: txn.header };
       }
       case KV.deleteRange.path: {
-        const del = request as Init<DeleteRangeRequest>;
+        const del = request as MessageInit<DeleteRangeRequest>;
         const txn = await this.#write({ success: [{ requestDeleteRange: del }] }, options, (_, owned) => {
           owned.kv = undefined;
           owned.stale = false;
@@ -133,7 +133,7 @@ export class LeasingLayer extends PassLayer {
         return { ...txn.responses[0]?.responseDeleteRange, header: txn.header };
       }
       case KV.txn.path:
-        return writes(request as Init<TxnRequest>).length === 0 ? undefined : this.#write(request as Init<TxnRequest>, options);
+        return txnWriteSpans(request as MessageInit<TxnRequest>).length === 0 ? undefined : this.#write(request as MessageInit<TxnRequest>, options);
       default:
         return undefined;
     }
@@ -141,19 +141,19 @@ export class LeasingLayer extends PassLayer {
 
   // ---- reads
 
-  async #range(r: Init<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
+  async #range(r: MessageInit<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
     const { key } = r;
-    if (key === undefined || key.length === 0 || !isPlain(r)) return undefined;
-    const id = latin1(key);
+    if (key === undefined || key.length === 0 || !isPlainGet(r)) return undefined;
+    const id = bytesToLatin1(key);
     // A process that was paused may ask before its timers have noticed that the session is over.
     const owned = this.#owner?.lost.aborted === false ? this.#owned.get(id) : undefined;
-    if (owned !== undefined && owned.changing === 0 && !owned.stale) return this.#answer(owned, r);
+    if (owned !== undefined && owned.changing === 0 && !owned.stale) return this.#responseFromCache(owned, r);
     if (r.serializable === true || this.#released || owned?.changing) return undefined;
-    if (owned === undefined && (this.#owned.size >= ownedMax || this.#rests(id))) return undefined;
+    if (owned === undefined && (this.#owned.size >= ownedMax || this.#isCoolingDown(id))) return undefined;
     return this.#acquire(id, copyBytes(key), r, options);
   }
 
-  #answer(owned: Owned, r: Init<RangeRequest>): RangeResponse {
+  #responseFromCache(owned: OwnedKey, r: MessageInit<RangeRequest>): RangeResponse {
     const { kv } = owned;
     const header = this.#header === undefined ? undefined : { ...this.#header };
     const count = kv === undefined ? 0 : 1;
@@ -161,27 +161,27 @@ export class LeasingLayer extends PassLayer {
     return { header, kvs: [{ ...kv, value: r.keysOnly === true ? emptyBytes : kv.value }], more: false, count };
   }
 
-  #rests(id: string): boolean {
-    const until = this.#resting.get(id);
+  #isCoolingDown(id: string): boolean {
+    const until = this.#cooldowns.get(id);
     if (until === undefined) return false;
     if (performance.now() < until) return true;
-    this.#resting.delete(id);
+    this.#cooldowns.delete(id);
     return false;
   }
 
-  async #acquire(id: string, key: Uint8Array, r: Init<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
+  async #acquire(id: string, key: Uint8Array, r: MessageInit<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
     const taking = { id, spoiled: false };
-    this.#taking.add(taking);
+    this.#acquiring.add(taking);
     try {
-      return await this.#take(taking, key, r, timed(options));
+      return await this.#take(taking, key, r, withSharedTimeout(options));
     } finally {
-      this.#taking.delete(taking);
+      this.#acquiring.delete(taking);
     }
   }
 
   /** Reads the key in one transaction that also takes ownership, or finds the present owner. */
-  async #take(taking: Taking, key: Uint8Array, r: Init<RangeRequest>, left: () => CallOptions): Promise<RangeResponse | undefined> {
-    const session = await inTime(this.#currentSession(), left());
+  async #take(taking: PendingAcquisition, key: Uint8Array, r: MessageInit<RangeRequest>, left: () => CallOptions): Promise<RangeResponse | undefined> {
+    const session = await awaitWithTimeout(this.#currentSession(), left());
     const leasingKey = this.#leasingKey(key);
     const txn = await this.below
       .call(
@@ -203,18 +203,18 @@ export class LeasingLayer extends PassLayer {
         throw error;
       });
     if (txn === undefined) return undefined;
-    this.#saw(txn.header);
+    this.#recordHeader(txn.header);
     const found = txn.responses[0]?.responseRange;
     if (found === undefined) return undefined;
-    const revision = revisionOf(txn);
+    const revision = responseRevision(txn);
     const holder = txn.responses[1]?.responseRange?.kvs[0];
-    const mine = txn.succeeded || (holder !== undefined && holder.lease === session.lease && utf8Text(holder.value) !== revokeMark);
+    const mine = txn.succeeded || (holder !== undefined && holder.lease === session.lease && utf8Text(holder.value) !== revokeMarker);
     const created = txn.succeeded ? revision : (holder?.createRevision ?? 0);
     const current = this.#owned.get(taking.id);
     if (taking.spoiled) {
-      if (txn.succeeded && current === undefined) this.#giveBack(key, revision + 1);
+      if (txn.succeeded && current === undefined) this.#releaseKey(key, revision + 1);
     } else if (mine && !session.lost.aborted && !this.#released && (found.kvs[0]?.lease ?? 0n) === 0n) {
-      const kv = found.kvs[0] === undefined ? undefined : owning(found.kvs[0]);
+      const kv = found.kvs[0] === undefined ? undefined : copyKeyValue(found.kvs[0]);
       if (current === undefined) this.#own(taking.id, key, created, kv);
       else {
         current.kv = kv;
@@ -227,15 +227,15 @@ export class LeasingLayer extends PassLayer {
 
   #own(id: string, key: Uint8Array, created: number, kv: KeyValue | undefined): void {
     const watcher = this.#client.watch(this.#leasingKey(key), { startRevision: created + 1 });
-    const owned: Owned = { revision: created, watcher, kv, changing: 0, stale: false };
+    const owned: OwnedKey = { revision: created, watcher, kv, changing: 0, stale: false };
     this.#owned.set(id, owned);
     watcher.onBatch = ({ events }) => {
       for (const e of events) {
         if (e.type === 1) this.#lose(id, owned);
-        else if (e.kv !== undefined && utf8Text(e.kv.value) === revokeMark) {
+        else if (e.kv !== undefined && utf8Text(e.kv.value) === revokeMarker) {
           this.#lose(id, owned);
-          this.#resting.set(id, performance.now() + restMs);
-          this.#giveBack(key, e.kv.modRevision);
+          this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
+          this.#releaseKey(key, e.kv.modRevision);
         }
       }
     };
@@ -243,7 +243,7 @@ export class LeasingLayer extends PassLayer {
     watcher.onEnd = () => this.#lose(id, owned);
   }
 
-  #giveBack(key: Uint8Array, revision: number): void {
+  #releaseKey(key: Uint8Array, revision: number): void {
     const leasingKey = this.#leasingKey(key);
     void this.below
       .call(KV.txn, {
@@ -253,11 +253,11 @@ export class LeasingLayer extends PassLayer {
       .catch(() => {
         // No member answered. The writer is waiting and asks again when nothing happens, so try
         // again.
-        if (!this.#released && !this.below.closed) setTimeout(() => this.#giveBack(key, revision), 200).unref();
+        if (!this.#released && !this.below.closed) setTimeout(() => this.#releaseKey(key, revision), 200).unref();
       });
   }
 
-  #lose(id: string, owned: Owned): void {
+  #lose(id: string, owned: OwnedKey): void {
     if (this.#owned.get(id) !== owned) return;
     this.#owned.delete(id);
     owned.watcher.onEnd = undefined;
@@ -275,25 +275,25 @@ export class LeasingLayer extends PassLayer {
    * Until then, asks the owners to give them up.
    */
   async #write(
-    request: Init<TxnRequest>,
+    request: MessageInit<TxnRequest>,
     options: CallOptions | undefined,
-    after?: (id: string, owned: Owned, revision: number) => void,
+    after?: (id: string, owned: OwnedKey, revision: number) => void,
   ): Promise<TxnResponse> {
-    const spans = writes(request);
-    const left = timed(options);
+    const spans = txnWriteSpans(request);
+    const left = withSharedTimeout(options);
     for (;;) {
       const touched = this.#ownedIn(spans);
       for (const [, owned] of touched) owned.changing++;
-      for (const t of this.#taking) if (spans.some((s) => within(t.id, s))) t.spoiled = true;
+      for (const t of this.#acquiring) if (spans.some((s) => isKeyInSpan(t.id, s))) t.spoiled = true;
       let outcome: TxnResponse;
       let certain = false;
       /** Cached values that only this write may have changed. */
-      const known: [string, Owned][] = [];
+      const known: [string, OwnedKey][] = [];
       try {
         outcome = await this.below.call(
           KV.txn,
           {
-            compare: spans.map((s) => this.#unowned(s)),
+            compare: spans.map((s) => this.#unownedCondition(s)),
             success: [{ requestTxn: request }],
             failure: spans.map((s) => ({ requestRange: this.#leasingSpan(s) })),
           },
@@ -310,10 +310,10 @@ export class LeasingLayer extends PassLayer {
           if (!certain) this.#lose(id, owned);
         }
       }
-      this.#saw(outcome.header);
+      this.#recordHeader(outcome.header);
       const inner = outcome.responses[0]?.responseTxn;
       if (inner !== undefined) {
-        for (const [id, owned] of known) after?.(id, owned, revisionOf(outcome));
+        for (const [id, owned] of known) after?.(id, owned, responseRevision(outcome));
         return { ...inner, header: outcome.header };
       }
       await this.#revoke(outcome, spans, left);
@@ -325,8 +325,8 @@ export class LeasingLayer extends PassLayer {
    * range: nobody owns a key in it, not even this client, since a comparison cannot tell owners
    * apart.
    */
-  #unowned({ key, end }: Span): Init<Compare> {
-    const owned = end.length === 0 ? this.#owned.get(latin1(key)) : undefined;
+  #unownedCondition({ key, end }: KeySpan): MessageInit<Compare> {
+    const owned = end.length === 0 ? this.#owned.get(bytesToLatin1(key)) : undefined;
     return {
       ...this.#leasingSpan({ key, end }),
       target: CompareTarget.CREATE,
@@ -335,10 +335,10 @@ export class LeasingLayer extends PassLayer {
     };
   }
 
-  #ownedIn(spans: readonly Span[]): [string, Owned][] {
-    const out: [string, Owned][] = [];
+  #ownedIn(spans: readonly KeySpan[]): [string, OwnedKey][] {
+    const out: [string, OwnedKey][] = [];
     for (const span of spans) {
-      const ids = span.end.length === 0 ? [latin1(span.key)] : [...this.#owned.keys()].filter((id) => within(id, span));
+      const ids = span.end.length === 0 ? [bytesToLatin1(span.key)] : [...this.#owned.keys()].filter((id) => isKeyInSpan(id, span));
       for (const id of ids) {
         const owned = this.#owned.get(id);
         if (owned !== undefined) out.push([id, owned]);
@@ -351,19 +351,19 @@ export class LeasingLayer extends PassLayer {
    * Asks the owners of the keys in a refused write to give them up, and waits for that. Gives up
    * this client's own keys where the write covers a range.
    */
-  async #revoke(refused: TxnResponse, spans: readonly Span[], left: () => CallOptions): Promise<void> {
+  async #revoke(refused: TxnResponse, spans: readonly KeySpan[], left: () => CallOptions): Promise<void> {
     const session = await this.#session;
     for (const [i, { responseRange }] of refused.responses.entries()) {
       const isRange = (spans[i]?.end.length ?? 0) > 0;
       for (const holder of responseRange?.kvs ?? []) {
         const leasingKey = holder.key;
         const own = holder.lease === session?.lease;
-        const id = latin1(leasingKey.subarray(this.#prefix.length));
+        const id = bytesToLatin1(leasingKey.subarray(this.#prefix.length));
         const owned = this.#owned.get(id);
         if (own && owned !== undefined) {
           if (!isRange) continue;
           this.#lose(id, owned);
-          this.#resting.set(id, performance.now() + restMs);
+          this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
         }
         const asked = await this.below.call(
           KV.txn,
@@ -373,11 +373,11 @@ export class LeasingLayer extends PassLayer {
             ],
             success: own
               ? [{ requestDeleteRange: { key: leasingKey } }]
-              : [{ requestPut: { key: leasingKey, value: utf8(revokeMark), ignoreLease: true } }],
+              : [{ requestPut: { key: leasingKey, value: utf8Bytes(revokeMarker), ignoreLease: true } }],
           },
           left(),
         );
-        if (asked.succeeded && !own) await this.#waitDeleted(leasingKey, revisionOf(asked) + 1, left());
+        if (asked.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(asked) + 1, left());
       }
     }
   }
@@ -394,15 +394,15 @@ export class LeasingLayer extends PassLayer {
   }
 
   #afterPut(
-    { key = emptyBytes, value = emptyBytes, lease = 0n, ...kept }: Init<PutRequest>,
+    { key = emptyBytes, value = emptyBytes, lease = 0n, ...kept }: MessageInit<PutRequest>,
     id: string,
-    owned: Owned,
+    owned: OwnedKey,
     revision: number,
   ): void {
     if (lease !== 0n) {
       // The key has a lease, and could be deleted without notice.
       this.#lose(id, owned);
-      this.#giveBack(key, revision + 1);
+      this.#releaseKey(key, revision + 1);
     } else if (kept.ignoreValue !== true && kept.ignoreLease !== true) {
       // Only a complete pair can be cached. If the write kept the old value or lease, read the key
       // again.
@@ -414,8 +414,8 @@ export class LeasingLayer extends PassLayer {
 
   // ---- other methods
 
-  #saw(header: ResponseHeader | undefined): void {
-    if (header !== undefined && header.revision >= revisionOf({ header: this.#header })) this.#header = { ...header };
+  #recordHeader(header: ResponseHeader | undefined): void {
+    if (header !== undefined && header.revision >= responseRevision({ header: this.#header })) this.#header = { ...header };
   }
 
   #leasingKey(key: Uint8Array): Uint8Array {
@@ -423,9 +423,9 @@ export class LeasingLayer extends PassLayer {
   }
 
   /** The leasing keys for a span. An open end becomes the end of the prefix. */
-  #leasingSpan({ key, end }: Span): { key: Uint8Array; rangeEnd: Uint8Array } {
+  #leasingSpan({ key, end }: KeySpan): { key: Uint8Array; rangeEnd: Uint8Array } {
     let rangeEnd: Uint8Array = emptyBytes;
-    if (isOpenEnd(end)) rangeEnd = Buffer.concat([this.#prefix, new Uint8Array(64).fill(0xff)]);
+    if (isUnboundedRangeEnd(end)) rangeEnd = Buffer.concat([this.#prefix, new Uint8Array(64).fill(0xff)]);
     else if (end.length > 0) rangeEnd = this.#leasingKey(end);
     return { key: this.#leasingKey(key), rangeEnd };
   }
@@ -452,7 +452,7 @@ export class LeasingLayer extends PassLayer {
 }
 
 /** Options for several calls that share one timeout. @throws EtcdError when it has passed */
-function timed(options: CallOptions = {}): () => CallOptions {
+function withSharedTimeout(options: CallOptions = {}): () => CallOptions {
   if (options.timeoutMs === undefined) return () => options;
   const end = performance.now() + options.timeoutMs;
   return () => {
@@ -465,9 +465,9 @@ function timed(options: CallOptions = {}): () => CallOptions {
 /**
  * Waits for a promise that several callers share, until this caller's timeout. @throws EtcdError
  */
-function inTime<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
+function awaitWithTimeout<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
   const stop = new AbortController();
-  const both = either(signal, stop.signal);
+  const both = combineAbortSignals(signal, stop.signal);
   const time = sleep(timeoutMs ?? timerMsMax, both.signal);
   const late = time.then(
     () => Promise.reject(new EtcdError(new RpcError(errors.contextDeadlineExceeded), '')),
@@ -476,40 +476,40 @@ function inTime<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Prom
   return Promise.race([shared, late]).finally(() => stop.abort());
 }
 
-interface Span {
+interface KeySpan {
   readonly key: Uint8Array;
   /** Empty for a single key. */
   readonly end: Uint8Array;
 }
 
 /** Whether a key, as latin1, lies in a span. */
-function within(id: string, { key, end }: Span): boolean {
-  const from = latin1(key);
+function isKeyInSpan(id: string, { key, end }: KeySpan): boolean {
+  const from = bytesToLatin1(key);
   if (end.length === 0) return id === from;
-  return id >= from && (isOpenEnd(end) || id < latin1(end));
+  return id >= from && (isUnboundedRangeEnd(end) || id < bytesToLatin1(end));
 }
 
 /** Whether the request is a plain read of one key's current value. */
-function isPlain(r: Init<RangeRequest>): boolean {
+function isPlainGet(r: MessageInit<RangeRequest>): boolean {
   const { rangeEnd, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = r;
   return ![rangeEnd?.length, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some(Boolean);
 }
 
 /** The spans that a transaction may write, in either branch. */
-function writes(txn: Init<TxnRequest>): Span[] {
-  const out: Span[] = [];
-  const walk = (o: Init<RequestOp>): void => {
+function txnWriteSpans(txn: MessageInit<TxnRequest>): KeySpan[] {
+  const out: KeySpan[] = [];
+  const walk = (o: MessageInit<RequestOp>): void => {
     if (o.requestPut !== undefined) out.push({ key: o.requestPut.key ?? emptyBytes, end: emptyBytes });
     else if (o.requestDeleteRange !== undefined)
       out.push({ key: o.requestDeleteRange.key ?? emptyBytes, end: o.requestDeleteRange.rangeEnd ?? emptyBytes });
-    else if (o.requestTxn !== undefined) out.push(...writes(o.requestTxn));
+    else if (o.requestTxn !== undefined) out.push(...txnWriteSpans(o.requestTxn));
   };
   for (const o of [...(txn.success ?? []), ...(txn.failure ?? [])]) walk(o);
   return out;
 }
 
 /** Copies a pair, so that the cache does not keep the whole answer in memory. */
-function owning(kv: KeyValue): KeyValue {
+function copyKeyValue(kv: KeyValue): KeyValue {
   return { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) };
 }
 

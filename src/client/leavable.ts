@@ -1,15 +1,15 @@
-import { either } from './signals.ts';
+import { combineAbortSignals } from './signals.ts';
 
 /**
  * Makes a generator that can be left while it waits. A plain async generator answers `return` only
  * after the pending `next`, which may wait forever; this one aborts a signal that ends the wait.
  */
-export function leavable<T>(
+export function interruptibleGenerator<T>(
   signal: AbortSignal | undefined,
   make: (signal: AbortSignal) => AsyncGenerator<T, void, void>,
 ): AsyncGenerator<T, void, void> {
   const left = new AbortController();
-  const both = either(signal, left.signal);
+  const both = combineAbortSignals(signal, left.signal);
   const inner = make(both.signal);
   const leave = (): Promise<IteratorResult<T, void>> => {
     left.abort();

@@ -1,34 +1,34 @@
 /** The connections between the members of a cluster, pair by pair, as the members report them. */
-import type { Sample } from './metrics-text.ts';
-import { hasRunLong, idOf, type Sighting, sourceOf } from './sighting.ts';
+import type { MetricSample } from './metrics-text.ts';
+import { hadTimeToConnectPeers, observedMemberId, type Observation, memberIdFromMetrics } from './sighting.ts';
 
 /** What was seen together with the metrics of this member. */
-const metricsOf = (id: bigint, sightings: readonly Sighting[]): readonly Sighting[] =>
-  sightings.filter((s) => s.metrics !== undefined && (sourceOf(s.metrics) ?? idOf(s)) === id);
+const observationsWithMetrics = (id: bigint, sightings: readonly Observation[]): readonly Observation[] =>
+  sightings.filter((s) => s.metrics !== undefined && (memberIdFromMetrics(s.metrics) ?? observedMemberId(s)) === id);
 
-const connectionsOf = (seen: readonly Sighting[]): readonly Sample[] =>
+const peerConnectionSamples = (seen: readonly Observation[]): readonly MetricSample[] =>
   seen.flatMap((s) => s.metrics?.all('etcd_network_active_peers') ?? []);
 
 /**
  * Whether one member says that it is connected with another one: undefined when it does not tell.
  * Members name a peer in their metrics only once they were connected with it.
  */
-function says(from: bigint, to: bigint, sightings: readonly Sighting[]): boolean | 'never' | undefined {
-  const own = metricsOf(from, sightings);
-  const series = connectionsOf(own);
+function reportsConnection(from: bigint, to: bigint, sightings: readonly Observation[]): boolean | 'never' | undefined {
+  const own = observationsWithMetrics(from, sightings);
+  const series = peerConnectionSamples(own);
   const about = series.filter((m) => m.labels.includes(`Remote="${to.toString(16)}"`));
   if (about.length > 0) return about.some((m) => m.value > 0);
-  return own.some(hasRunLong) ? 'never' : undefined;
+  return own.some(hadTimeToConnectPeers) ? 'never' : undefined;
 }
 
 /**
  * Whether two members have no connection. One that only one of them can open is enough for both, and
  * only that one calls it active; so neither may say that there is one.
  */
-function areApart(a: bigint, b: bigint, sightings: readonly Sighting[]): boolean {
+function areDisconnected(a: bigint, b: bigint, sightings: readonly Observation[]): boolean {
   // A member that knows its leader hears it.
-  if (sightings.some((s) => (idOf(s) === a && s.status?.leader === b) || (idOf(s) === b && s.status?.leader === a))) return false;
-  const told = [says(a, b, sightings), says(b, a, sightings)];
+  if (sightings.some((s) => (observedMemberId(s) === a && s.status?.leader === b) || (observedMemberId(s) === b && s.status?.leader === a))) return false;
+  const told = [reportsConnection(a, b, sightings), reportsConnection(b, a, sightings)];
   return !told.includes(true) && (told.includes(false) || told.every((t) => t === 'never'));
 }
 
@@ -36,15 +36,15 @@ function areApart(a: bigint, b: bigint, sightings: readonly Sighting[]): boolean
  * Sets the leader of learners to 0 that have lost it. A learner never asks for an election, so it
  * names its last leader for ever, also after the majority is gone.
  */
-export function withoutFormerLeaders(sightings: readonly Sighting[]): readonly Sighting[] {
+export function clearStaleLearnerLeaders(sightings: readonly Observation[]): readonly Observation[] {
   const hasLost = (learner: bigint, leader: bigint): boolean => {
-    if (sightings.some((s) => idOf(s) === leader && s.status?.leader === 0n)) return true;
+    if (sightings.some((s) => observedMemberId(s) === leader && s.status?.leader === 0n)) return true;
     // The leader may have opened the only connection, which only its own metrics show.
-    const connections = connectionsOf(metricsOf(learner, sightings));
-    return connections.length > 0 && connections.every((m) => m.value === 0) && says(leader, learner, sightings) !== true;
+    const connections = peerConnectionSamples(observationsWithMetrics(learner, sightings));
+    return connections.length > 0 && connections.every((m) => m.value === 0) && reportsConnection(leader, learner, sightings) !== true;
   };
   return sightings.map((s) => {
-    const id = idOf(s);
+    const id = observedMemberId(s);
     if (id === undefined || s.status?.isLearner !== true || s.status.leader === 0n || !hasLost(id, s.status.leader)) return s;
     return { ...s, status: { ...s.status, leader: 0n } };
   });
@@ -54,8 +54,8 @@ export function withoutFormerLeaders(sightings: readonly Sighting[]): readonly S
  * The members with which each one has no connection, while both have one with others. Members that
  * have lost everybody are left out: they are down or cut off.
  */
-export function linksOf(ids: readonly bigint[], sightings: readonly Sighting[]): ReadonlyMap<bigint, readonly bigint[]> {
-  const isLinked = (a: bigint): boolean => ids.some((b) => a !== b && (says(a, b, sightings) === true || says(b, a, sightings) === true));
+export function findBrokenPeerLinks(ids: readonly bigint[], sightings: readonly Observation[]): ReadonlyMap<bigint, readonly bigint[]> {
+  const isLinked = (a: bigint): boolean => ids.some((b) => a !== b && (reportsConnection(a, b, sightings) === true || reportsConnection(b, a, sightings) === true));
   const linked = ids.filter(isLinked);
-  return new Map(linked.map((a) => [a, linked.filter((b) => a !== b && areApart(a, b, sightings))]));
+  return new Map(linked.map((a) => [a, linked.filter((b) => a !== b && areDisconnected(a, b, sightings))]));
 }

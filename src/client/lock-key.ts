@@ -1,6 +1,6 @@
 /** Recognizes the keys of locks and elections, which tools must not restore. */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { latin1 } from '../base/bytes.ts';
+import { bytesToLatin1 } from '../base/bytes.ts';
 
 /** The keys of `RWMutex` and `DoubleBarrier`, named after the time in nanoseconds. */
 const recipeKey = /\/(?:read|write|waiters)\/\d{19}$/;
@@ -12,6 +12,6 @@ const recipeKey = /\/(?:read|write|waiters)\/\d{19}$/;
  */
 export function isLockKey({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): boolean {
   if (lease === 0n) return false;
-  const name = latin1(key);
+  const name = bytesToLatin1(key);
   return name.endsWith(`/${lease.toString(16)}`) || recipeKey.test(name);
 }

@@ -1,13 +1,13 @@
 /** Reads the text of a member's `/metrics`. */
 
-export interface Sample {
+export interface MetricSample {
   readonly name: string;
   /** The labels as written, in braces; empty without labels. */
   readonly labels: string;
   readonly value: number;
 }
 
-export function* metricSamples(text: string): Generator<Sample, void> {
+export function* parseMetricSamples(text: string): Generator<MetricSample, void> {
   for (const line of text.split('\n')) {
     const [, name, labels = '', value = ''] = /^([a-zA-Z_:][a-zA-Z0-9_:]*)(\{.*\})? (\S+)/.exec(line) ?? [];
     if (name !== undefined) yield { name, labels, value: value === '+Inf' ? Infinity : Number(value) };
@@ -19,15 +19,15 @@ export interface QuantileOptions {
   /** Counts only the series whose labels match. */
   readonly labels?: RegExp;
   /** An earlier reading: only the increase since then counts. */
-  readonly before?: Metrics | undefined;
+  readonly before?: ScrapedMetrics | undefined;
 }
 
 /** All samples of one reading, by name. */
-export class Metrics {
-  readonly #samples = new Map<string, Sample[]>();
+export class ScrapedMetrics {
+  readonly #samples = new Map<string, MetricSample[]>();
 
   constructor(text: string) {
-    for (const sample of metricSamples(text)) {
+    for (const sample of parseMetricSamples(text)) {
       const same = this.#samples.get(sample.name);
       if (same === undefined) this.#samples.set(sample.name, [sample]);
       else same.push(sample);
@@ -38,7 +38,7 @@ export class Metrics {
     return this.#samples.size;
   }
 
-  all(name: string): readonly Sample[] {
+  all(name: string): readonly MetricSample[] {
     return this.#samples.get(name) ?? [];
   }
 
@@ -72,7 +72,7 @@ export class Metrics {
   above(
     name: string,
     border: number,
-    before: Metrics | undefined,
+    before: ScrapedMetrics | undefined,
   ): { readonly count: number; readonly of: number; readonly bound: number } {
     const buckets = this.#buckets(name, undefined, before);
     const of = buckets.at(-1)?.[1] ?? 0;
@@ -81,9 +81,9 @@ export class Metrics {
   }
 
   /** The upper bounds of a histogram's buckets, and the number of observations up to each. */
-  #buckets(name: string, labels: RegExp | undefined, before: Metrics | undefined): (readonly [bound: number, upTo: number])[] {
+  #buckets(name: string, labels: RegExp | undefined, before: ScrapedMetrics | undefined): (readonly [bound: number, upTo: number])[] {
     const counts = new Map<number, number>();
-    const add = (from: Metrics, sign: 1 | -1): void => {
+    const add = (from: ScrapedMetrics, sign: 1 | -1): void => {
       for (const sample of from.all(`${name}_bucket`)) {
         if (labels?.test(sample.labels) === false) continue;
         const bound = /[{,]le="([^"]*)"/.exec(sample.labels)?.[1] ?? '';
@@ -98,6 +98,6 @@ export class Metrics {
 }
 
 /** The version of tsetcd in a member's metrics; undefined for etcd. */
-export function releaseOf(metrics: Metrics): string | undefined {
+export function tsetcdVersionFromMetrics(metrics: ScrapedMetrics): string | undefined {
   return /version="([^"]*)"/.exec(metrics.all('tsetcd_build_info')[0]?.labels ?? '')?.[1];
 }

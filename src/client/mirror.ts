@@ -9,10 +9,10 @@
 import type { RangeResponse } from '../api/gen/etcdserverpb.ts';
 import { KV } from '../api/gen/methods.ts';
 import { keyAfter, prefixEnd } from '../base/bytes.ts';
-import { bytes, checkClient, type Bytes, type Client } from './client.ts';
-import { checkOptions, type Known } from './known-options.ts';
+import { argumentToBytes, checkClient, type Bytes, type Client } from './client.ts';
+import { validateOptions, type OptionSchema } from './known-options.ts';
 import type { Watcher } from './watch.ts';
-import { revisionOf } from './revision.ts';
+import { responseRevision } from './revision.ts';
 
 /** Pairs per page, as in etcd's client. */
 const pageLimit = 1000;
@@ -25,7 +25,7 @@ export interface SyncerOptions {
   readonly revision?: number | undefined;
 }
 
-const syncerOptions = { prefix: true, revision: 'number' } as const satisfies Known<SyncerOptions>;
+const syncerOptions = { prefix: true, revision: 'number' } as const satisfies OptionSchema<SyncerOptions>;
 
 /**
  * Copies a prefix: first all pairs as of one revision, then every later change, without a gap and
@@ -43,9 +43,9 @@ export class Syncer {
 
   constructor(client: Client, options: SyncerOptions = {}) {
     checkClient(client, 'a Syncer');
-    checkOptions(options, syncerOptions, 'Syncer');
+    validateOptions(options, syncerOptions, 'Syncer');
     this.#client = client;
-    const prefix = bytes(options.prefix ?? '', 'prefix');
+    const prefix = argumentToBytes(options.prefix ?? '', 'prefix');
     this.#key = prefix.length === 0 ? new Uint8Array(1) : prefix;
     this.#end = prefix.length === 0 ? new Uint8Array(1) : prefixEnd(prefix);
     this.#revision = options.revision ?? 0;
@@ -64,7 +64,7 @@ export class Syncer {
     let key = this.#key;
     for (;;) {
       const page = await this.#client.call(KV.range, { key, rangeEnd: this.#end, revision: this.#revision, limit: pageLimit });
-      if (this.#revision === 0) this.#revision = revisionOf(page);
+      if (this.#revision === 0) this.#revision = responseRevision(page);
       yield page;
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) return;

@@ -5,23 +5,23 @@
  * store, pass on `Mutex.revision` as a fencing token; to protect keys, write them in a transaction
  * with the condition `Mutex.isOwner()`.
  */
-import { utf8 } from '../base/bytes.ts';
+import { utf8Bytes } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import { bytes, compare, type Bytes } from './client.ts';
+import { argumentToBytes, compare, type Bytes } from './client.ts';
 import { LeaseExpiredError } from './errors.ts';
-import { HeldKey } from './held-key.ts';
-import { callOptions, checkOptions, waitOptions } from './known-options.ts';
-import { undoneWhenLate } from './late-writes.ts';
-import { endTurn, holdTurn, isStillTaken, isTaken, leaveTurn, takeTurn } from './same-session.ts';
+import { LockKeyMonitor } from './held-key.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema } from './known-options.ts';
+import { withLateWriteCleanup } from './late-writes.ts';
+import { releaseLocalLock, setLocalLockKey, verifyLocalLockTaken, isLocalLockTaken, releaseLocalLockAfterDelete, acquireLocalLock } from './same-session.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
-import { either } from './signals.ts';
-import { deletePlace, enlist, joinKey, lastBefore, mayStay, waitForOlder } from './turns.ts';
+import { combineAbortSignals } from './signals.ts';
+import { deleteWaiterKey, joinLockQueue, lockWaiterKey, findPrecedingWaiter, isRetryableDeleteError, waitForEarlierWaiters } from './turns.ts';
 
 /**
  * What follows the prefix in this lock's keys. A lock named `jobs/nightly` has its keys below those
  * of the lock `jobs`; they must not block `jobs`.
  */
-const places = /^[0-9a-f]+$/;
+const waiterSuffixPattern = /^[0-9a-f]+$/;
 
 /**
  * A lock that one `Mutex` at a time holds, in order of arrival. Make one `Mutex` for each task;
@@ -39,15 +39,15 @@ export class Mutex {
   readonly #prefix: Uint8Array;
   /** This holder's key in the store. */
   readonly key: Uint8Array;
-  #held: HeldKey | undefined;
+  #held: LockKeyMonitor | undefined;
   /** An earlier `lock` or `tryLock` failed: the key may belong to another Mutex of this session. */
   #refused = false;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'a Mutex');
     this.#session = session;
-    this.#prefix = Buffer.concat([bytes(name, 'name'), utf8('/')]);
-    this.key = joinKey(this.#prefix, session.lease);
+    this.#prefix = Buffer.concat([argumentToBytes(name, 'name'), utf8Bytes('/')]);
+    this.key = lockWaiterKey(this.#prefix, session.lease);
   }
 
   /**
@@ -72,22 +72,22 @@ export class Mutex {
    * Both give up the place in the queue.
    */
   async lock(options: WaitOptions = {}): Promise<void> {
-    checkOptions(options, waitOptions, 'lock');
+    validateOptions(options, waitOptionSchema, 'lock');
     options.signal?.throwIfAborted();
-    const { signal, release } = either(options.signal, this.#session.lost);
+    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     this.#refused = true;
     try {
       signal.throwIfAborted();
-      await takeTurn(this.#session, this.key, this, signal);
+      await acquireLocalLock(this.#session, this.key, this, signal);
     } catch (error) {
       release();
       throw error;
     }
     try {
-      const { revision, owner } = await this.#enlist({ signal });
+      const { revision, owner } = await this.#enqueue({ signal });
       this.#forget(revision);
       if (owner !== undefined && owner.createRevision !== revision) {
-        await waitForOlder(this.#session.client, this.#prefix, revision, { signal, places });
+        await waitForEarlierWaiters(this.#session.client, this.#prefix, revision, { signal, places: waiterSuffixPattern });
         // This holder's own key may have expired with its lease just before its turn. Then it does
         // not hold the lock.
         const own = await this.#session.client.getOne(this.key, { signal });
@@ -107,18 +107,18 @@ export class Mutex {
 
   /** Takes the lock if nobody holds or awaits it. Returns whether it did. */
   async tryLock(options: WaitOptions = {}): Promise<boolean> {
-    checkOptions(options, waitOptions, 'tryLock');
+    validateOptions(options, waitOptionSchema, 'tryLock');
     options.signal?.throwIfAborted();
-    if (await isStillTaken(this.#session, this.key, this, options)) {
+    if (await verifyLocalLockTaken(this.#session, this.key, this, options)) {
       this.#refused = true;
       return false;
     }
-    await takeTurn(this.#session, this.key, this, options.signal ?? this.#session.lost);
+    await acquireLocalLock(this.#session, this.key, this, options.signal ?? this.#session.lost);
     try {
-      const { revision, owner } = await this.#enlist(options);
+      const { revision, owner } = await this.#enqueue(options);
       this.#forget(revision);
       const isFirst = owner === undefined || owner.createRevision === revision;
-      if (isFirst || (await lastBefore(this.#session.client, this.#prefix, revision, { ...options, places })).place === undefined) {
+      if (isFirst || (await findPrecedingWaiter(this.#session.client, this.#prefix, revision, { ...options, places: waiterSuffixPattern })).place === undefined) {
         this.#own(revision);
         return true;
       }
@@ -142,29 +142,29 @@ export class Mutex {
    * rejects, and the lock becomes free as soon as one does.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'unlock');
-    if (this.#refused && isTaken(this.#session, this.key, this)) return;
-    const remove = (): Promise<unknown> => deletePlace(this.#session.client, this.key, this.#held?.revision, options);
+    validateOptions(options, callOptionSchema, 'unlock');
+    if (this.#refused && isLocalLockTaken(this.#session, this.key, this)) return;
+    const remove = (): Promise<unknown> => deleteWaiterKey(this.#session.client, this.key, this.#held?.revision, options);
     try {
       await (this.#held?.giveUp(remove) ?? remove());
     } catch (error) {
-      if (!mayStay(error)) throw error;
+      if (!isRetryableDeleteError(error)) throw error;
       this.#held?.end();
       this.#held = undefined;
       if (await this.#leave()) return;
       throw error;
     }
     this.#held = undefined;
-    endTurn(this.#session, this.key, this);
+    releaseLocalLock(this.#session, this.key, this);
   }
 
-  #enlist(options: WaitOptions): ReturnType<typeof enlist> {
-    return undoneWhenLate(this.#session, this.key, enlist(this.#session, this.#prefix, this.key, new Uint8Array(0), options));
+  #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueue> {
+    return withLateWriteCleanup(this.#session, this.key, joinLockQueue(this.#session, this.#prefix, this.key, new Uint8Array(0), options));
   }
 
   /** Deletes the key, and lets the next owner with this session have its turn. */
   #leave(): Promise<boolean> {
-    return leaveTurn(this.#session, this.key, this, (options) => deletePlace(this.#session.client, this.key, undefined, options));
+    return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) => deleteWaiterKey(this.#session.client, this.key, undefined, options));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -177,8 +177,8 @@ export class Mutex {
   }
 
   #own(revision: number): void {
-    if (this.#held?.revision !== revision) this.#held = new HeldKey(this.#session, this.key, revision);
+    if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, this.key, revision);
     this.#refused = false;
-    holdTurn(this.#session, this.key, this.#held);
+    setLocalLockKey(this.#session, this.key, this.#held);
   }
 }

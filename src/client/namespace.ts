@@ -31,14 +31,14 @@ import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { History } from '../api/gen/tsetcdpb.ts';
 import type { CampaignResponse, LeaderResponse } from '../api/gen/v3electionpb.ts';
 import type { LockResponse } from '../api/gen/v3lockpb.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { errors, RpcError } from '../api/status.ts';
-import { emptyBytes, hasPrefix, isOpenEnd, prefixEnd } from '../base/bytes.ts';
+import { emptyBytes, hasPrefix, isUnboundedRangeEnd, prefixEnd } from '../base/bytes.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import type { Slot } from './balancer.ts';
-import { bytes, checkClient, Client, type Bytes } from './client.ts';
+import type { BalancerEndpoint } from './balancer.ts';
+import { argumentToBytes, checkClient, Client, type Bytes } from './client.ts';
 import { EtcdError } from './errors.ts';
-import { type CallLayer, PassLayer } from './layer.ts';
+import { type CallLayer, PassThroughLayer } from './layer.ts';
 
 const zeroKey = new Uint8Array(1);
 
@@ -52,7 +52,7 @@ interface Translation {
 }
 
 /** Translates requests and answers between keys without the prefix and keys with it. */
-export class Namespace {
+export class NamespaceTranslator {
   readonly prefix: Uint8Array;
   readonly #end: Uint8Array;
   readonly #byPath = new Map<string, Translation>();
@@ -60,28 +60,28 @@ export class Namespace {
   constructor(prefix: Uint8Array) {
     this.prefix = prefix;
     this.#end = prefixEnd(prefix);
-    const name = (r: Init<{ name: Uint8Array }>): unknown => ({ ...r, name: this.key(r.name) });
-    const leader = (r: Init<{ leader: { name: Uint8Array; key: Uint8Array } }>): unknown => ({
+    const name = (r: MessageInit<{ name: Uint8Array }>): unknown => ({ ...r, name: this.key(r.name) });
+    const leader = (r: MessageInit<{ leader: { name: Uint8Array; key: Uint8Array } }>): unknown => ({
       ...r,
       leader: r.leader === undefined ? undefined : { ...r.leader, name: this.key(r.leader.name), key: this.key(r.leader.key) },
     });
     const on = (method: { readonly path: string }, translation: Translation): void => void this.#byPath.set(method.path, translation);
-    on(rpc.KV.range, { request: (r: Init<RangeRequest>) => this.#range(filled(r)), response: (r: RangeResponse) => this.#pairs(r.kvs) });
+    on(rpc.KV.range, { request: (r: MessageInit<RangeRequest>) => this.#range(requireKey(r)), response: (r: RangeResponse) => this.#stripKvs(r.kvs) });
     on(rpc.KV.rangeStream, {
-      request: (r: Init<RangeRequest>) => this.#range(filled(r)),
-      response: (r: RangeStreamResponse) => this.#pairs(r.rangeResponse?.kvs ?? []),
+      request: (r: MessageInit<RangeRequest>) => this.#range(requireKey(r)),
+      response: (r: RangeStreamResponse) => this.#stripKvs(r.rangeResponse?.kvs ?? []),
     });
-    on(rpc.KV.put, { request: (r: Init<PutRequest>) => this.#put(filled(r)), response: (r: PutResponse) => this.#pair(r.prevKv) });
+    on(rpc.KV.put, { request: (r: MessageInit<PutRequest>) => this.#put(requireKey(r)), response: (r: PutResponse) => this.#stripKv(r.prevKv) });
     on(rpc.KV.deleteRange, {
-      request: (r: Init<DeleteRangeRequest>) => this.#range(filled(r)),
-      response: (r: DeleteRangeResponse) => this.#pairs(r.prevKvs),
+      request: (r: MessageInit<DeleteRangeRequest>) => this.#range(requireKey(r)),
+      response: (r: DeleteRangeResponse) => this.#stripKvs(r.prevKvs),
     });
-    on(rpc.KV.txn, { request: (r: Init<TxnRequest>) => this.#txn(r), response: (r: TxnResponse) => this.#txnAnswer(r) });
-    on(rpc.Watch.watch, { request: (r: Init<WatchRequest>) => this.#watch(r), response: (r: WatchResponse) => this.#events(r) });
+    on(rpc.KV.txn, { request: (r: MessageInit<TxnRequest>) => this.#txn(r), response: (r: TxnResponse) => this.#txnResponse(r) });
+    on(rpc.Watch.watch, { request: (r: MessageInit<WatchRequest>) => this.#watch(r), response: (r: WatchResponse) => this.#events(r) });
     on(rpc.Lease.leaseTimeToLive, { response: (r: LeaseTimeToLiveResponse) => this.#keys(r) });
-    on(History.written, { request: (r: Init<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
+    on(History.written, { request: (r: MessageInit<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
     on(rpc.Lock.lock, { request: name, response: (r: LockResponse) => void (r.key = this.strip(r.key)) });
-    on(rpc.Lock.unlock, { request: (r: Init<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
+    on(rpc.Lock.unlock, { request: (r: MessageInit<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
     on(rpc.Election.campaign, {
       request: name,
       response: (r: CampaignResponse) => {
@@ -92,14 +92,14 @@ export class Namespace {
     });
     on(rpc.Election.proclaim, { request: leader });
     on(rpc.Election.resign, { request: leader });
-    on(rpc.Election.leader, { request: name, response: (r: LeaderResponse) => this.#pair(r.kv) });
-    on(rpc.Election.observe, { request: name, response: (r: LeaderResponse) => this.#pair(r.kv) });
+    on(rpc.Election.leader, { request: name, response: (r: LeaderResponse) => this.#stripKv(r.kv) });
+    on(rpc.Election.observe, { request: name, response: (r: LeaderResponse) => this.#stripKv(r.kv) });
   }
 
   /** @throws EtcdError when the key is empty: with the prefix, the server would accept it */
-  request<Req>(method: MethodDef<Req, never> | { readonly path: string }, request: Init<Req>): Init<Req> {
+  request<Req>(method: MethodDef<Req, never> | { readonly path: string }, request: MessageInit<Req>): MessageInit<Req> {
     const fn = this.#byPath.get(method.path)?.request;
-    return fn === undefined ? request : (fn(request as never) as Init<Req>);
+    return fn === undefined ? request : (fn(request as never) as MessageInit<Req>);
   }
 
   /** Changes the answer in place. */
@@ -115,7 +115,7 @@ export class Namespace {
   /** The range `[key, end)` under the prefix; an open end is the end of the prefix. */
   end(end: Uint8Array | undefined): Uint8Array {
     if (end === undefined || end.length === 0) return emptyBytes;
-    return isOpenEnd(end) ? this.#end : Buffer.concat([this.prefix, end]);
+    return isUnboundedRangeEnd(end) ? this.#end : Buffer.concat([this.prefix, end]);
   }
 
   strip(key: Uint8Array): Uint8Array {
@@ -126,55 +126,55 @@ export class Namespace {
     return { ...r, key: this.key(r.key), rangeEnd: this.end(r.rangeEnd) };
   }
 
-  #put(r: Init<PutRequest>): Init<PutRequest> {
+  #put(r: MessageInit<PutRequest>): MessageInit<PutRequest> {
     return { ...r, key: this.key(r.key) };
   }
 
-  #txn(r: Init<TxnRequest>): Init<TxnRequest> {
+  #txn(r: MessageInit<TxnRequest>): MessageInit<TxnRequest> {
     return {
-      compare: (r.compare ?? []).map((c: Init<Compare>) => this.#range(c)),
+      compare: (r.compare ?? []).map((c: MessageInit<Compare>) => this.#range(c)),
       success: (r.success ?? []).map((o) => this.#op(o)),
       failure: (r.failure ?? []).map((o) => this.#op(o)),
     };
   }
 
-  #op(o: Init<RequestOp>): Init<RequestOp> {
-    if (o.requestRange !== undefined) return { requestRange: this.#range(filled(o.requestRange)) };
-    if (o.requestPut !== undefined) return { requestPut: this.#put(filled(o.requestPut)) };
-    if (o.requestDeleteRange !== undefined) return { requestDeleteRange: this.#range(filled(o.requestDeleteRange)) };
+  #op(o: MessageInit<RequestOp>): MessageInit<RequestOp> {
+    if (o.requestRange !== undefined) return { requestRange: this.#range(requireKey(o.requestRange)) };
+    if (o.requestPut !== undefined) return { requestPut: this.#put(requireKey(o.requestPut)) };
+    if (o.requestDeleteRange !== undefined) return { requestDeleteRange: this.#range(requireKey(o.requestDeleteRange)) };
     return o.requestTxn === undefined ? o : { requestTxn: this.#txn(o.requestTxn) };
   }
 
-  #watch(r: Init<WatchRequest>): Init<WatchRequest> {
+  #watch(r: MessageInit<WatchRequest>): MessageInit<WatchRequest> {
     const create = r.createRequest;
     if (create === undefined) return r;
     const key = create.key === undefined || create.key.length === 0 ? zeroKey : create.key;
     return { createRequest: this.#range({ ...create, key }) };
   }
 
-  #pair(kv: KeyValue | undefined): void {
+  #stripKv(kv: KeyValue | undefined): void {
     if (kv !== undefined) kv.key = this.strip(kv.key);
   }
 
-  #pairs(kvs: readonly KeyValue[]): void {
+  #stripKvs(kvs: readonly KeyValue[]): void {
     for (const kv of kvs) kv.key = this.strip(kv.key);
   }
 
-  #txnAnswer(r: TxnResponse): void {
-    for (const o of r.responses) this.#opAnswer(o);
+  #txnResponse(r: TxnResponse): void {
+    for (const o of r.responses) this.#opResponse(o);
   }
 
-  #opAnswer(o: ResponseOp): void {
-    if (o.responseRange !== undefined) this.#pairs(o.responseRange.kvs);
-    else if (o.responsePut !== undefined) this.#pair(o.responsePut.prevKv);
-    else if (o.responseDeleteRange !== undefined) this.#pairs(o.responseDeleteRange.prevKvs);
-    else if (o.responseTxn !== undefined) this.#txnAnswer(o.responseTxn);
+  #opResponse(o: ResponseOp): void {
+    if (o.responseRange !== undefined) this.#stripKvs(o.responseRange.kvs);
+    else if (o.responsePut !== undefined) this.#stripKv(o.responsePut.prevKv);
+    else if (o.responseDeleteRange !== undefined) this.#stripKvs(o.responseDeleteRange.prevKvs);
+    else if (o.responseTxn !== undefined) this.#txnResponse(o.responseTxn);
   }
 
   #events(r: WatchResponse): void {
     for (const e of r.events) {
-      this.#pair(e.kv);
-      this.#pair(e.prevKv);
+      this.#stripKv(e.kv);
+      this.#stripKv(e.prevKv);
     }
   }
 
@@ -186,20 +186,20 @@ export class Namespace {
 }
 
 /** Rejects an empty key: with the prefix, it would become a valid one. @throws EtcdError */
-function filled<T extends { readonly key?: Uint8Array | undefined }>(r: T): T {
+function requireKey<T extends { readonly key?: Uint8Array | undefined }>(r: T): T {
   if (r.key === undefined || r.key.length === 0) throw new EtcdError(new RpcError(errors.emptyKey), '');
   return r;
 }
 
-export class NamespaceLayer extends PassLayer {
-  readonly #namespace: Namespace;
+export class NamespaceLayer extends PassThroughLayer {
+  readonly #namespace: NamespaceTranslator;
 
-  constructor(below: CallLayer, namespace: Namespace) {
+  constructor(below: CallLayer, namespace: NamespaceTranslator) {
     super(below);
     this.#namespace = namespace;
   }
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
     const answer = await this.below.call(method, this.#namespace.request(method, request), options);
     return this.#namespace.response(method, answer);
   }
@@ -207,24 +207,24 @@ export class NamespaceLayer extends PassLayer {
   override async stream<Req, Res>(
     method: MethodDef<Req, Res>,
     options?: CallOptions,
-  ): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }> {
+  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
     const { stream, slot } = await this.below.stream(method, options);
     return { stream: new NamespaceStream(this.#namespace, method, stream), slot };
   }
 }
 
 class NamespaceStream<Req, Res> implements ClientStream<Req, Res> {
-  readonly #namespace: Namespace;
+  readonly #namespace: NamespaceTranslator;
   readonly #method: MethodDef<Req, Res>;
   readonly #below: ClientStream<Req, Res>;
 
-  constructor(namespace: Namespace, method: MethodDef<Req, Res>, below: ClientStream<Req, Res>) {
+  constructor(namespace: NamespaceTranslator, method: MethodDef<Req, Res>, below: ClientStream<Req, Res>) {
     this.#namespace = namespace;
     this.#method = method;
     this.#below = below;
   }
 
-  send(request: Init<Req>): void {
+  send(request: MessageInit<Req>): void {
     this.#below.send(this.#namespace.request(this.#method, request));
   }
 
@@ -267,6 +267,6 @@ class NamespaceStream<Req, Res> implements ClientStream<Req, Res> {
  */
 export function withNamespace(client: Client, prefix: Bytes): Client {
   checkClient(client, 'withNamespace');
-  const before = bytes(prefix, 'prefix');
-  return before.length === 0 ? client : new Client(new NamespaceLayer(client.connection, new Namespace(before)));
+  const before = argumentToBytes(prefix, 'prefix');
+  return before.length === 0 ? client : new Client(new NamespaceLayer(client.connection, new NamespaceTranslator(before)));
 }

@@ -1,17 +1,17 @@
 /** The options of a client, and the syntax of endpoints. */
-import { utf8 } from '../base/bytes.ts';
+import { utf8Bytes } from '../base/bytes.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Channel } from '../wire/channel.ts';
 import type { ChannelOptions, ChannelTarget, ChannelTls, TlsMaterial } from '../wire/channel-options.ts';
-import { tlsFromFiles, type TlsFileNames } from '../wire/tls-from-files.ts';
-import { checkOptions, type Known } from './known-options.ts';
+import { loadTlsFromFiles, type TlsFileNames } from '../wire/tls-from-files.ts';
+import { validateOptions, type OptionSchema } from './known-options.ts';
 
-export const policies = ['round-robin', 'random', 'least-pending'] as const;
+export const balancerPolicies = ['round-robin', 'random', 'least-pending'] as const;
 /** How calls are distributed over the endpoints. */
-export type Policy = (typeof policies)[number];
+export type Policy = (typeof balancerPolicies)[number];
 
 /** Opens a channel to one endpoint. Implemented in `src/wire`. */
-export type Connect = (endpoint: ChannelTarget, options: ChannelOptions) => Channel;
+export type ChannelFactory = (endpoint: ChannelTarget, options: ChannelOptions) => Channel;
 
 /** Monotonic time, and timers that keep the process running. */
 export type LeaseClock = Pick<Clock, 'mono' | 'after'>;
@@ -36,7 +36,7 @@ export type TlsOptions = (Omit<ChannelTls, 'renew' | keyof TlsMaterial> & PemMat
 /** PEM as bytes, or as text. */
 type PemMaterial = { readonly [name in keyof TlsMaterial]: Uint8Array | string | undefined };
 
-const knownTls = {
+const tlsOptionSchema = {
   ca: true,
   cert: true,
   key: true,
@@ -45,20 +45,20 @@ const knownTls = {
   keyFile: true,
   insecureSkipVerify: true,
   serverName: true,
-} satisfies Known<Exclude<TlsOptions, () => unknown>>;
+} satisfies OptionSchema<Exclude<TlsOptions, () => unknown>>;
 
 /** @throws TypeError; Node's own error for files that cannot be read */
-export function channelTls(tls: TlsOptions | undefined): ChannelTls | undefined {
+export function resolveChannelTls(tls: TlsOptions | undefined): ChannelTls | undefined {
   // JavaScript programs write `tls: condition && { … }`, which may be false.
   if (!tls) return undefined;
   if (typeof tls === 'function') return { ...pem(tls()), renew: () => pem(tls()) };
-  checkOptions(tls, knownTls, 'tls');
+  validateOptions(tls, tlsOptionSchema, 'tls');
   const { caFile, certFile, keyFile, ca, cert, key, ...more } = tls;
   for (const name of ['ca', 'cert', 'key'] as const)
     if (tls[name] !== undefined && tls[`${name}File`] !== undefined) throw new TypeError(`tls has either ${name} or ${name}File`);
   const given = pem({ ca, cert, key });
   if (caFile === undefined && certFile === undefined && keyFile === undefined) return { ...more, ...given };
-  const files = tlsFromFiles({ caFile, certFile, keyFile });
+  const files = loadTlsFromFiles({ caFile, certFile, keyFile });
   const withGiven = (read: TlsMaterial): TlsMaterial => ({
     ca: read.ca ?? given.ca,
     cert: read.cert ?? given.cert,
@@ -73,7 +73,7 @@ function pem(given: PemMaterial): TlsMaterial {
     const value = given[name];
     if (typeof value === 'string' && !value.includes('-----BEGIN'))
       throw new TypeError(`tls.${name} must be a certificate or key in PEM; the name of a file is given as ${name}File`);
-    return typeof value === 'string' ? utf8(value) : value;
+    return typeof value === 'string' ? utf8Bytes(value) : value;
   };
   return { ca: bytesOf('ca'), cert: bytesOf('cert'), key: bytesOf('key') };
 }
@@ -128,7 +128,7 @@ export interface ClientOptions {
    */
   readonly metadata?: Readonly<Record<string, string>> | undefined;
   /** Opens the connection to one endpoint. For tests; `connect` sets it. */
-  readonly connect?: Connect | undefined;
+  readonly connect?: ChannelFactory | undefined;
   /** The time by which leases are renewed. `tsetcd/testing` sets it. @internal */
   readonly leaseClock?: LeaseClock | undefined;
   /**
@@ -138,7 +138,7 @@ export interface ClientOptions {
   readonly balance?: Policy | undefined;
 }
 
-export const knownOptions = {
+export const clientOptionSchema = {
   endpoints: true,
   username: true,
   password: true,
@@ -158,7 +158,7 @@ export const knownOptions = {
   connect: 'function',
   balance: true,
   leaseClock: true,
-} as const satisfies Known<ClientOptions>;
+} as const satisfies OptionSchema<ClientOptions>;
 
 /** The options of `connect`. */
 export interface ConnectOptions extends Omit<ClientOptions, 'endpoints' | 'tls'> {

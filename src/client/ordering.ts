@@ -4,12 +4,12 @@
  */
 import type { ResponseHeader } from '../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../api/gen/methods.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { checkClient, Client } from './client.ts';
 import { sleep } from './connection.ts';
-import { PassLayer } from './layer.ts';
-import { revisionOf } from './revision.ts';
+import { PassThroughLayer } from './layer.ts';
+import { responseRevision } from './revision.ts';
 
 /** Attempts per endpoint before a read fails, as in etcd's client. */
 const triesPerEndpoint = 5;
@@ -26,10 +26,10 @@ export class OrderViolationError extends Error {
   }
 }
 
-const ordered = new Set([KV.range.path, KV.txn.path]);
-const raising = new Set([KV.put.path, KV.deleteRange.path, ...ordered]);
+const orderCheckedPaths = new Set([KV.range.path, KV.txn.path]);
+const revisionTrackedPaths = new Set([KV.put.path, KV.deleteRange.path, ...orderCheckedPaths]);
 
-export class OrderingLayer extends PassLayer {
+export class OrderingLayer extends PassThroughLayer {
   #seen = 0;
 
   /** The highest revision seen. */
@@ -37,16 +37,16 @@ export class OrderingLayer extends PassLayer {
     return this.#seen;
   }
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
-    if (!raising.has(method.path)) return this.below.call(method, request, options);
+  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+    if (!revisionTrackedPaths.has(method.path)) return this.below.call(method, request, options);
     const mustReach = this.#seen;
     const giveUp = options?.timeoutMs === undefined ? Infinity : performance.now() + options.timeoutMs;
     for (let tries = 1; ; tries++) {
       const left = giveUp - performance.now();
       const answer = await this.below.call(method, request, left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) });
-      const revision = revisionOf(answer as { readonly header?: ResponseHeader });
+      const revision = responseRevision(answer as { readonly header?: ResponseHeader });
       // Only reads can be behind; a transaction that wrote something cannot, so do not repeat it.
-      if (revision >= mustReach || !ordered.has(method.path)) {
+      if (revision >= mustReach || !orderCheckedPaths.has(method.path)) {
         this.#seen = Math.max(this.#seen, revision);
         return answer;
       }

@@ -6,24 +6,24 @@ import { sleep } from './connection.ts';
 const retryMs = 500;
 
 /** Whether a call or a new watch gave up because no member answered. */
-export const isOutage = (error: unknown): error is RpcError =>
+export const isClusterOutageError = (error: unknown): error is RpcError =>
   error instanceof RpcError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
 
 /** Pauses before the next attempt. Resolves early when the signal fires. */
-export const pauseInOutage = (signal: AbortSignal | undefined): Promise<void> => sleep(retryMs, signal).catch(() => undefined);
+export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise<void> => sleep(retryMs, signal).catch(() => undefined);
 
 /** Whether a call or a new watch gave up because it could not be sent to any member. */
-export const isUnreachable = (error: unknown): boolean => isOutage(error) && error.unsent;
+export const isUnreachableError = (error: unknown): boolean => isClusterOutageError(error) && error.unsent;
 
 /** Repeats `attempt` for as long as no member can be reached. @throws its other errors; the signal's reason */
-export async function despiteOutages<T>(attempt: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+export async function retryWhileUnreachable<T>(attempt: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   for (;;) {
     try {
       return await attempt();
     } catch (error) {
-      if (!isUnreachable(error)) throw error;
+      if (!isUnreachableError(error)) throw error;
     }
-    await pauseInOutage(signal);
+    await sleepBeforeOutageRetry(signal);
     signal?.throwIfAborted();
   }
 }

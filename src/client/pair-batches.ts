@@ -1,5 +1,5 @@
 /** Groups changes into transactions that are small enough for every server. */
-import type { PairChange } from './pair-change.ts';
+import type { PlannedChange } from './pair-change.ts';
 
 /**
  * Maximum number of operations, and of comparisons, in one transaction. Servers accept 128 by
@@ -12,8 +12,8 @@ const operationsMax = 100;
  */
 const batchBytesMax = 768 * 1024;
 
-export class PairBatches {
-  #batch: PairChange[] = [];
+export class TxnChangeBatcher {
+  #batch: PlannedChange[] = [];
   #bytes = 0;
   #operations = 0;
 
@@ -21,7 +21,7 @@ export class PairBatches {
    * Adds a change. If it does not fit into the current batch, returns that batch and begins a new
    * one.
    */
-  add(change: PairChange): readonly PairChange[] | undefined {
+  add(change: PlannedChange): readonly PlannedChange[] | undefined {
     const operations = Math.max(change.operations.length, change.compare.length);
     const isFull = this.#batch.length > 0 && (this.#operations + operations > operationsMax || this.#bytes + change.bytes > batchBytesMax);
     const full = isFull ? this.#batch : undefined;
@@ -33,7 +33,7 @@ export class PairBatches {
   }
 
   /** The changes of the last, incomplete batch; may be empty. */
-  get rest(): readonly PairChange[] {
+  get rest(): readonly PlannedChange[] {
     return this.#batch;
   }
 }

@@ -3,12 +3,12 @@ import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { compareBytes, equalBytes } from '../base/bytes.ts';
 
 /** Pairs whose keys begin with a prefix, sorted by key. */
-export interface Pairs {
+export interface SortedKeyValues {
   readonly prefix: Uint8Array;
   readonly pairs: AsyncGenerator<KeyValue, undefined>;
 }
 
-export interface Difference {
+export interface KeyValueDiff {
   /** `same` occurs only if requested. */
   readonly change: 'added' | 'removed' | 'changed' | 'same';
   /** The key without its side's prefix. */
@@ -18,11 +18,11 @@ export interface Difference {
 }
 
 /** Yields undefined for a key that is the same on both sides. */
-export async function* pairDifferences(
-  left: Pairs,
-  right: Pairs,
+export async function* diffKeyValues(
+  left: SortedKeyValues,
+  right: SortedKeyValues,
   wanted: { readonly same: boolean } = { same: false },
-): AsyncGenerator<Difference | undefined, void> {
+): AsyncGenerator<KeyValueDiff | undefined, void> {
   const { pairs: a } = left;
   const { pairs: b } = right;
   try {

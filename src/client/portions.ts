@@ -5,14 +5,14 @@
 import type { TxnResponse } from '../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
-import { reasonOf } from './errors.ts';
+import { etcdErrorName } from './errors.ts';
 
 /** Sends calls with its user's settings. */
-export interface Caller {
+export interface RpcCaller {
   /** May throw an error of its own, with the `RpcError` as cause. */
-  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>): Promise<Res>;
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): Promise<Res>;
   /** How long a call is tried, ms. */
   readonly commandTimeoutMs: number;
 }
@@ -21,30 +21,30 @@ export interface Caller {
 const keysMax = 100;
 
 /** Finds the server's error in a chain of causes. */
-export function rpcErrorIn(error: unknown): RpcError | undefined {
+export function findRpcErrorCause(error: unknown): RpcError | undefined {
   if (error instanceof RpcError) return error;
   return error instanceof Error && error.cause instanceof RpcError ? error.cause : undefined;
 }
 
-export function reasonIn(error: unknown): string | undefined {
-  const found = rpcErrorIn(error);
-  return found === undefined ? undefined : reasonOf(found.status);
+export function findEtcdErrorName(error: unknown): string | undefined {
+  const found = findRpcErrorCause(error);
+  return found === undefined ? undefined : etcdErrorName(found.status);
 }
 
 /** Whether a call failed because nobody answered it in time, or no member could serve it just then. */
-export function isUnserved(error: unknown): boolean {
-  const code = rpcErrorIn(error)?.code;
+export function isTimeoutOrUnavailable(error: unknown): boolean {
+  const code = findRpcErrorCause(error)?.code;
   return code === Code.DeadlineExceeded || code === Code.Unavailable;
 }
 
-function isTooMuch(error: unknown): boolean {
-  const reason = reasonIn(error);
+function isTxnTooLarge(error: unknown): boolean {
+  const reason = findEtcdErrorName(error);
   if (reason === 'tooManyOps' || reason === 'requestTooLarge') return true;
   // The message exceeds the size limit of the client or the server.
-  return rpcErrorIn(error)?.code === Code.ResourceExhausted && reason === 'unknown';
+  return findRpcErrorCause(error)?.code === Code.ResourceExhausted && reason === 'unknown';
 }
 
-export class Portions {
+export class TxnSplitter {
   #size = keysMax;
 
   /**
@@ -58,7 +58,7 @@ export class Portions {
         await send(some);
         at += some.length;
       } catch (error) {
-        if (some.length === 1 || !isTooMuch(error)) throw error;
+        if (some.length === 1 || !isTxnTooLarge(error)) throw error;
         this.#size = some.length >>> 1;
       }
     }
@@ -66,23 +66,23 @@ export class Portions {
 }
 
 /** Looks up keys one by one rather than as a range, so that permission for these keys is enough. */
-export class LookUps {
-  readonly #caller: Caller;
-  readonly #portions = new Portions();
+export class BatchedKeyReader {
+  readonly #caller: RpcCaller;
+  readonly #splitter = new TxnSplitter();
   /**
    * The revision at which all keys are read: the newest one at the first look-up, or a later one
    * when that is compacted.
    */
   revision = 0;
 
-  constructor(caller: Caller) {
+  constructor(caller: RpcCaller) {
     this.#caller = caller;
   }
 
   /** The pairs of the given keys, with undefined for a missing key. */
   async find(keys: readonly Uint8Array[]): Promise<(KeyValue | undefined)[]> {
     const found: (KeyValue | undefined)[] = [];
-    await this.#portions.each(keys, async (some) => {
+    await this.#splitter.each(keys, async (some) => {
       const { responses } = await this.#read(some);
       for (const i of some.keys()) found.push(responses[i]?.responseRange?.kvs[0]);
     });
@@ -96,7 +96,7 @@ export class LookUps {
       if (revision === 0) this.revision = answer.header?.revision ?? 0;
       return answer;
     } catch (error) {
-      if (revision === 0 || reasonIn(error) !== 'compacted') throw error;
+      if (revision === 0 || findEtcdErrorName(error) !== 'compacted') throw error;
       this.revision = 0;
       return this.#read(keys);
     }

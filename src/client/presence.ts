@@ -9,13 +9,13 @@
  */
 import type { Member, StatusResponse } from '../api/gen/etcdserverpb.ts';
 import type { Presence } from './cluster-health.ts';
-import { hostOf, isLoopback } from './hosts.ts';
-import type { Knock } from './knock.ts';
-import { linksOf, withoutFormerLeaders } from './links.ts';
+import { urlHostname, isLoopback } from './hosts.ts';
+import type { PeerPortProbe } from './knock.ts';
+import { findBrokenPeerLinks, clearStaleLearnerLeaders } from './links.ts';
 import { parseEndpoint } from './options.ts';
-import { idOf, isAnswer, isLeader, knowsLeader, ownMetrics, type Sighting, sourceOf } from './sighting.ts';
-import { unheardOf } from './unheard.ts';
-import { addressOf } from './visit.ts';
+import { observedMemberId, didEndpointRespond, claimsLeadership, reportsHavingLeader, metricsIfSameMember, type Observation, memberIdFromMetrics } from './sighting.ts';
+import { findSilentMembers } from './unheard.ts';
+import { canonicalEndpointAddress } from './visit.ts';
 
 /** A member, and whether it runs. */
 export interface MemberPresence {
@@ -53,19 +53,19 @@ export interface MemberPresence {
 }
 
 /** Whether peers report a connection with the member; undefined when no peer reports anything. */
-function seenByPeers(id: bigint, sightings: readonly Sighting[]): boolean | undefined {
+function isConnectedToPeers(id: bigint, sightings: readonly Observation[]): boolean | undefined {
   const views = sightings.flatMap((s) => {
-    const source = sourceOf(s.metrics) ?? idOf(s);
+    const source = memberIdFromMetrics(s.metrics) ?? observedMemberId(s);
     // Status and metrics may come from two members, of which only one is cut off.
-    const leads = knowsLeader(ownMetrics(s) === undefined ? { metrics: s.metrics } : s) === true;
-    if (source === id) return idOf(s) === id ? [] : [{ active: leads, leads }];
+    const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
+    if (source === id) return observedMemberId(s) === id ? [] : [{ active: leads, leads }];
     const series = s.metrics?.all('etcd_network_active_peers').filter((m) => m.labels.includes(`Remote="${id.toString(16)}"`)) ?? [];
     return series.length === 0 ? [] : [{ active: series.some((m) => m.value > 0), leads }];
   });
   // A member that is cut off has lost the others, whether they run or not: only those that know a
   // leader can tell that another one is away.
   const informed = views.filter((v) => v.leads);
-  const others = sightings.some((s) => knowsLeader(s) === true) ? [] : views.filter((v) => v.active);
+  const others = sightings.some((s) => reportsHavingLeader(s) === true) ? [] : views.filter((v) => v.active);
   return informed.length + others.length === 0 ? undefined : [...informed, ...others].some((v) => v.active);
 }
 
@@ -73,34 +73,34 @@ function seenByPeers(id: bigint, sightings: readonly Sighting[]): boolean | unde
  * Whether a member leads a cluster of its own: it was rescued, or forced to go on alone, while the others
  * were down or out of reach. It does not know them any more, and they have another leader.
  */
-function hasSplitOff(leader: Sighting, members: readonly Member[], sightings: readonly Sighting[]): boolean {
+function hasDiverged(leader: Observation, members: readonly Member[], sightings: readonly Observation[]): boolean {
   const { knownMembers } = leader;
-  if (!isLeader(leader) || knownMembers === undefined) return false;
+  if (!claimsLeadership(leader) || knownMembers === undefined) return false;
   const lost = members.filter(({ ID }) => !knownMembers.includes(ID));
-  return lost.some(({ ID }) => sightings.some((s) => idOf(s) === ID && knowsLeader(s) === true && s.status?.leader !== idOf(leader)));
+  return lost.some(({ ID }) => sightings.some((s) => observedMemberId(s) === ID && reportsHavingLeader(s) === true && s.status?.leader !== observedMemberId(leader)));
 }
 
 /**
  * @param later  what was seen a moment later: only a connection that is still missing then is lost. A
  * member that was just started has none yet. It also shows whether the leader hears a member
  */
-export function presenceOf(
+export function classifyMembers(
   members: readonly Member[],
-  seenFirst: readonly Sighting[],
-  knocks: readonly Knock[],
-  later: readonly Sighting[] = seenFirst,
+  seenFirst: readonly Observation[],
+  knocks: readonly PeerPortProbe[],
+  later: readonly Observation[] = seenFirst,
 ): MemberPresence[] {
-  const unheard = unheardOf(members, seenFirst, later);
+  const unheard = findSilentMembers(members, seenFirst, later);
   const ids = members.map((m) => m.ID).filter((id) => !unheard.includes(id));
-  const sightings = withoutFormerLeaders(seenFirst);
-  const [links, linksLater] = [linksOf(ids, sightings), linksOf(ids, withoutFormerLeaders(later))];
-  const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(hostOf(url))));
+  const sightings = clearStaleLearnerLeaders(seenFirst);
+  const [links, linksLater] = [findBrokenPeerLinks(ids, sightings), findBrokenPeerLinks(ids, clearStaleLearnerLeaders(later))];
+  const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(urlHostname(url))));
   return members.map((m) => {
-    const addresses = new Set(m.clientURLs.map((url) => addressOf(parseEndpoint(url, false))));
-    const met = sightings.filter((s) => idOf(s) === m.ID);
-    const perhaps = sightings.filter((s) => idOf(s) === undefined && addresses.has(s.address));
-    const at = met.find((s) => s.status !== undefined) ?? met[0] ?? perhaps.find(isAnswer);
-    const seen = seenByPeers(m.ID, sightings);
+    const addresses = new Set(m.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false))));
+    const met = sightings.filter((s) => observedMemberId(s) === m.ID);
+    const perhaps = sightings.filter((s) => observedMemberId(s) === undefined && addresses.has(s.address));
+    const at = met.find((s) => s.status !== undefined) ?? met[0] ?? perhaps.find(didEndpointRespond);
+    const seen = isConnectedToPeers(m.ID, sightings);
     const apartFrom = links.get(m.ID)?.filter((id) => linksLater.get(m.ID)?.includes(id) === true) ?? [];
     const about = { id: m.ID, name: m.name, learner: m.isLearner, ...(apartFrom.length > 0 ? { apartFrom } : {}) };
     const as = (presence: Presence, takesPart: boolean | undefined, why: string): MemberPresence => ({
@@ -109,13 +109,13 @@ export function presenceOf(
       takesPart,
       why,
       mayLive: presence !== 'gone' && presence !== 'unstarted',
-      ...(at !== undefined && isAnswer(at) ? { endpoint: at.endpoint, status: at.status } : {}),
+      ...(at !== undefined && didEndpointRespond(at) ? { endpoint: at.endpoint, status: at.status } : {}),
     });
 
-    if (at !== undefined && isAnswer(at)) {
-      const leads = knowsLeader(at);
+    if (at !== undefined && didEndpointRespond(at)) {
+      const leads = reportsHavingLeader(at);
       if (leads === false) return as('cut-off', false, 'it knows no leader');
-      if (hasSplitOff(at, members, sightings)) return as('cut-off', false, 'it leads a cluster of its own');
+      if (hasDiverged(at, members, sightings)) return as('cut-off', false, 'it leads a cluster of its own');
       if (at.status !== undefined) return as('serves', true, '');
       return as('refuses', leads ?? seen, at.trouble?.text ?? '');
     }
@@ -128,7 +128,7 @@ export function presenceOf(
     const doors = knocks.filter((k) => m.peerURLs.includes(k.url));
     // When the members run on several machines, a loopback address leads to this machine, and says
     // nothing about the member.
-    const tried = doors.filter((k) => !(isSpread && isLoopback(hostOf(k.url))));
+    const tried = doors.filter((k) => !(isSpread && isLoopback(urlHostname(k.url))));
     const open = tried.find((k) => k.door === 'open');
     if (open !== undefined) {
       const why = `it does not answer clients, but ${open.url} accepts connections`;
@@ -150,4 +150,4 @@ export function presenceOf(
  * Whether a learner may get its vote, or a member be removed in favour of this one: not when it is
  * down, cut off or hangs, since the cluster would wait for it from then on.
  */
-export const mayRelyOn = (m: MemberPresence | undefined): boolean => m?.takesPart !== false && m?.hangs !== true;
+export const canCountOnForQuorum = (m: MemberPresence | undefined): boolean => m?.takesPart !== false && m?.hangs !== true;

@@ -18,13 +18,13 @@ import { compareVersions } from '../base/version.ts';
  * Whether a member sends a notification only after the events that it covers. Before 3.4.25 and
  * 3.5.8, etcd answered each request at once with its newest revision.
  */
-export function ordersProgress(version: string): boolean {
+export function sendsProgressAfterEvents(version: string): boolean {
   const isBetween = (from: string, to: string): boolean => compareVersions(version, from) >= 0 && compareVersions(version, to) < 0;
   return !isBetween('3.0.0', '3.4.25') && !isBetween('3.5.0', '3.5.8');
 }
 
 /** Where a watch stands among the progress requests of its stream. */
-export interface WatchOrigin {
+export interface WatchProgressPosition {
   /** The number of requests that were sent before the watch. */
   readonly requestsBefore: number;
   /** The member's revision when it confirmed the watch. */
@@ -32,26 +32,26 @@ export interface WatchOrigin {
 }
 
 /** The progress requests of one stream. */
-export class ProgressRequests {
+export class WatchProgressTracker {
   /** The number of requests sent. */
   sent = 0;
   /** No further answer can arrive for this many of the first requests. */
   #settled = 0;
 
   /** Records a response of a watch: it was queued behind the answers to all earlier requests. */
-  responded({ requestsBefore }: WatchOrigin): void {
+  responded({ requestsBefore }: WatchProgressPosition): void {
     this.#settled = Math.max(this.#settled, requestsBefore);
   }
 
   /** Records a notification. @param watches  all confirmed watches of the stream */
-  notified(revision: number, watches: Iterable<WatchOrigin>): void {
+  notified(revision: number, watches: Iterable<WatchProgressPosition>): void {
     // One that was made before a watch existed cannot have a later revision than its confirmation.
     for (const watch of watches) if (revision > watch.confirmedAt) this.responded(watch);
     this.#settled++;
   }
 
   /** Whether the last notification was certainly made while this watch existed. */
-  covers({ requestsBefore }: WatchOrigin): boolean {
+  covers({ requestsBefore }: WatchProgressPosition): boolean {
     return this.#settled > requestsBefore;
   }
 }

@@ -6,14 +6,14 @@
 import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
 import { Code, RpcError } from '../api/status.ts';
-import { isStaleToken, reasonOf } from './errors.ts';
+import { isStaleToken, etcdErrorName } from './errors.ts';
 
 /** Rounds over all endpoints before a read fails, as in etcd's client. */
-export const attemptsMax = 100;
+export const retryRoundsMax = 100;
 /** Pause between rounds over all endpoints, ± 10 %. */
-export const backoffMs = 25;
+export const retryBackoffMs = 25;
 
-const writes = new Set<string>(
+const writeMethodPaths = new Set<string>(
   [
     KV.put,
     KV.deleteRange,
@@ -35,9 +35,9 @@ const writes = new Set<string>(
 );
 
 /** Whether the call may change something. A transaction may, unless it only reads. */
-export function isWrite(method: MethodDef, request: unknown): boolean {
+export function isWriteRequest(method: MethodDef, request: unknown): boolean {
   if (method.path === KV.txn.path) return !isReadOnlyTxn(request as TxnShape);
-  return writes.has(method.path);
+  return writeMethodPaths.has(method.path);
 }
 
 interface OpShape {
@@ -58,27 +58,27 @@ function isReadOnlyTxn(txn: TxnShape): boolean {
  * Whether the failed call may be repeated. With a single endpoint, a learner's refusal is final: no
  * other member could accept the call.
  */
-export function mayRetry(error: unknown, write: boolean, endpoints: number): boolean {
+export function isCallRetryable(error: unknown, write: boolean, endpoints: number): boolean {
   if (!(error instanceof RpcError)) return false;
-  if (endpoints > 1 && reasonOf(error.status) === 'notSupportedForLearner') return true;
+  if (endpoints > 1 && etcdErrorName(error.status) === 'notSupportedForLearner') return true;
   if (error.code !== Code.Unavailable) return false;
   return !write || error.unsent;
 }
 
 /** After these errors, nobody knows whether a write that was sent took effect, or still will. */
-const open: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceeded, Code.Unavailable, Code.Internal, Code.Unknown]);
+const ambiguousWriteErrors: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceeded, Code.Unavailable, Code.Internal, Code.Unknown]);
 
 /** Whether a failed write may have taken effect. */
-export const mayBeDone = (error: unknown): boolean => error instanceof RpcError && !error.unsent && open.has(error.code);
+export const mayWriteHaveApplied = (error: unknown): boolean => error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(error.code);
 
 /**
  * Whether the call was refused because of its token, or because users or roles changed meanwhile,
  * and may be repeated. With a password: after another login. When a certificate names the user:
  * unchanged. With a token from the caller: never.
  */
-export function mayRetryAuth(error: unknown, credentials: 'password' | 'token' | 'none'): boolean {
+export function isAuthErrorRetryable(error: unknown, credentials: 'password' | 'token' | 'none'): boolean {
   if (!(error instanceof RpcError)) return false;
-  const reason = reasonOf(error.status);
+  const reason = etcdErrorName(error.status);
   if (credentials === 'none') return reason === 'authOldRevision';
   return credentials === 'password' && isStaleToken(reason);
 }

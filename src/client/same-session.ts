@@ -4,61 +4,61 @@
  * store.
  */
 import type { CallOptions } from '../wire/channel.ts';
-import type { HeldKey } from './held-key.ts';
+import type { LockKeyMonitor } from './held-key.ts';
 import type { Session, WaitOptions } from './session.ts';
-import { allowMany } from './signals.ts';
-import { removeUnwanted, withinReason } from './turns.ts';
+import { allowManyAbortListeners } from './signals.ts';
+import { deleteAbandonedKey, awaitKeyDeletionBriefly } from './turns.ts';
 
-interface Turn {
+interface LocalLock {
   readonly owner: object;
   /** Undefined until the store has granted the lock. */
-  held: HeldKey | undefined;
+  held: LockKeyMonitor | undefined;
   /** Called when the turn ends or the store grants the lock, so that waiting owners check again. */
   readonly waiting: Set<() => void>;
 }
 
-const turns = new WeakMap<Session, Map<string, Turn>>();
+const localLocks = new WeakMap<Session, Map<string, LocalLock>>();
 
-function turnsOf(session: Session): Map<string, Turn> {
-  const known = turns.get(session) ?? new Map<string, Turn>();
-  turns.set(session, known);
+function sessionLocalLocks(session: Session): Map<string, LocalLock> {
+  const known = localLocks.get(session) ?? new Map<string, LocalLock>();
+  localLocks.set(session, known);
   return known;
 }
 
-const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
+const localLockName = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 
 /** Whether another owner with this session has the turn. */
-export function isTaken(session: Session, key: Uint8Array, owner: object): boolean {
-  const turn = turnsOf(session).get(nameOf(key));
+export function isLocalLockTaken(session: Session, key: Uint8Array, owner: object): boolean {
+  const turn = sessionLocalLocks(session).get(localLockName(key));
   return turn !== undefined && turn.owner !== owner && turn.held?.gone !== true;
 }
 
 /**
- * Like `isTaken`, but checks in the store whether the owner's key still exists: another program or
+ * Like `isLocalLockTaken`, but checks in the store whether the owner's key still exists: another program or
  * another Mutex may have deleted it.
  * @throws EtcdError
  */
-export async function isStillTaken(session: Session, key: Uint8Array, owner: object, options: WaitOptions): Promise<boolean> {
-  if (!isTaken(session, key, owner)) return false;
-  await turnsOf(session).get(nameOf(key))?.held?.check(options);
-  return isTaken(session, key, owner);
+export async function verifyLocalLockTaken(session: Session, key: Uint8Array, owner: object, options: WaitOptions): Promise<boolean> {
+  if (!isLocalLockTaken(session, key, owner)) return false;
+  await sessionLocalLocks(session).get(localLockName(key))?.held?.check(options);
+  return isLocalLockTaken(session, key, owner);
 }
 
 /**
- * Waits for the turn, in order of arrival. Resolves at once when `isTaken` is false, or when
+ * Waits for the turn, in order of arrival. Resolves at once when `isLocalLockTaken` is false, or when
  * `owner` already has the turn.
  * @throws the signal's reason
  */
-export async function takeTurn(session: Session, key: Uint8Array, owner: object, signal: AbortSignal): Promise<void> {
-  const all = turnsOf(session);
-  const name = nameOf(key);
+export async function acquireLocalLock(session: Session, key: Uint8Array, owner: object, signal: AbortSignal): Promise<void> {
+  const all = sessionLocalLocks(session);
+  const name = localLockName(key);
   for (let turn = all.get(name); turn !== undefined && turn.owner !== owner; turn = all.get(name)) {
     // An owner that lost its lock must not block others, even if it has not noticed yet.
     if (turn.held?.gone === true) {
-      endTurn(session, key, turn.owner);
+      releaseLocalLock(session, key, turn.owner);
       continue;
     }
-    await change(turn, [signal, turn.held?.lost]);
+    await waitForLockChange(turn, [signal, turn.held?.lost]);
     signal.throwIfAborted();
   }
   if (!all.has(name)) all.set(name, { owner, held: undefined, waiting: new Set() });
@@ -69,18 +69,18 @@ export async function takeTurn(session: Session, key: Uint8Array, owner: object,
  * owner with this session has got the lock by that key: it deletes the key itself.
  * @throws the signal's reason
  */
-export async function takeTurnFor(
+export async function acquireLocalLockForCleanup(
   session: Session,
   key: Uint8Array,
   revision: number,
   owner: object,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const all = turnsOf(session);
-  const name = nameOf(key);
+  const all = sessionLocalLocks(session);
+  const name = localLockName(key);
   for (let turn = all.get(name); turn !== undefined; turn = all.get(name)) {
     if (turn.held?.revision === revision) return false;
-    await change(turn, [signal]);
+    await waitForLockChange(turn, [signal]);
     signal.throwIfAborted();
   }
   all.set(name, { owner, held: undefined, waiting: new Set() });
@@ -88,18 +88,18 @@ export async function takeTurnFor(
 }
 
 /** Records the key that the store granted to the owner of the turn. */
-export function holdTurn(session: Session, key: Uint8Array, held: HeldKey): void {
-  const turn = turnsOf(session).get(nameOf(key));
+export function setLocalLockKey(session: Session, key: Uint8Array, held: LockKeyMonitor): void {
+  const turn = sessionLocalLocks(session).get(localLockName(key));
   if (turn === undefined || turn.held === held) return;
   turn.held = held;
   for (const look of turn.waiting) look();
 }
 
-export function endTurn(session: Session, key: Uint8Array, owner: object): void {
-  const all = turnsOf(session);
-  const turn = all.get(nameOf(key));
+export function releaseLocalLock(session: Session, key: Uint8Array, owner: object): void {
+  const all = sessionLocalLocks(session);
+  const turn = all.get(localLockName(key));
   if (turn?.owner !== owner) return;
-  all.delete(nameOf(key));
+  all.delete(localLockName(key));
   for (const look of turn.waiting) look();
 }
 
@@ -108,21 +108,21 @@ export function endTurn(session: Session, key: Uint8Array, owner: object): void 
  * next owner uses the same one. Returns false if no member has answered yet; this then continues in
  * the background.
  */
-export function leaveTurn(
+export function releaseLocalLockAfterDelete(
   session: Session,
   key: Uint8Array,
   owner: object,
   remove: (options: CallOptions) => Promise<unknown>,
 ): Promise<boolean> {
-  const all = turnsOf(session);
-  const turn = all.get(nameOf(key));
+  const all = sessionLocalLocks(session);
+  const turn = all.get(localLockName(key));
   const leaving = {};
-  if (turn?.owner === owner) all.set(nameOf(key), { owner: leaving, held: undefined, waiting: turn.waiting });
-  return withinReason(removeUnwanted(session, remove).then(() => endTurn(session, key, leaving)));
+  if (turn?.owner === owner) all.set(localLockName(key), { owner: leaving, held: undefined, waiting: turn.waiting });
+  return awaitKeyDeletionBriefly(deleteAbandonedKey(session, remove).then(() => releaseLocalLock(session, key, leaving)));
 }
 
 /** Resolves when the turn changes or a signal fires. */
-function change({ waiting }: Turn, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+function waitForLockChange({ waiting }: LocalLock, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve) => {
     const look = (): void => {
       waiting.delete(look);
@@ -136,7 +136,7 @@ function change({ waiting }: Turn, signals: readonly (AbortSignal | undefined)[]
         look();
         return;
       }
-      allowMany(signal);
+      allowManyAbortListeners(signal);
       signal.addEventListener('abort', look);
     }
   });

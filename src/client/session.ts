@@ -2,7 +2,7 @@
 import type { CallOptions } from '../wire/channel.ts';
 import { checkClient, checkTtl, type Client } from './client.ts';
 import { EtcdError, LeaseExpiredError } from './errors.ts';
-import { callOptions, checkOptions, type Known } from './known-options.ts';
+import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
 import type { KeptLease } from './lease.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
@@ -16,7 +16,7 @@ export interface SessionOptions extends CallOptions {
   readonly lease?: bigint | undefined;
 }
 
-const sessionOptions = { ...callOptions, ttlSeconds: true, lease: true } as const satisfies Known<SessionOptions>;
+const sessionOptions = { ...callOptionSchema, ttlSeconds: true, lease: true } as const satisfies OptionSchema<SessionOptions>;
 
 /**
  * A lease that is renewed for as long as the process lives. The keys written with it are deleted
@@ -50,7 +50,7 @@ export class Session {
   /** Makes a session with a new lease, or with an existing one. */
   static async create(client: Client, options: SessionOptions = {}): Promise<Session> {
     checkClient(client, 'a Session');
-    checkOptions(options, sessionOptions, 'Session.create');
+    validateOptions(options, sessionOptions, 'Session.create');
     const { timeoutMs, signal, metadata } = options;
     const ttlSeconds = options.ttlSeconds ?? sessionTtlSeconds;
     checkTtl(ttlSeconds);
@@ -87,7 +87,7 @@ export class Session {
    * expires by itself.
    */
   async close(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'close');
+    validateOptions(options, callOptionSchema, 'close');
     const over = this.lost.aborted;
     this.#closed = true;
     this.orphan();
@@ -118,7 +118,7 @@ export interface WaitOptions {
 }
 
 /** Reports a lease that the member does not know as a lost session. */
-export function leaseGone(error: unknown): never {
+export function rethrowAsLeaseExpired(error: unknown): never {
   if (error instanceof EtcdError && error.reason === 'leaseNotFound')
     throw new LeaseExpiredError('session lease expired', { cause: error });
   throw error;

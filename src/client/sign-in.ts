@@ -1,19 +1,19 @@
 /** Logs in once for calls to several members: checking a password is slow by design. */
 import { KV } from '../api/gen/methods.ts';
 import { RpcError } from '../api/status.ts';
-import { utf8 } from '../base/bytes.ts';
+import { utf8Bytes } from '../base/bytes.ts';
 import { Client } from './client.ts';
-import { reasonOf } from './errors.ts';
-import { firstAnswer } from './first-answer.ts';
+import { etcdErrorName } from './errors.ts';
+import { hedgeAttempts } from './first-answer.ts';
 import type { ClientOptions } from './options.ts';
 
 /**
  * How long to wait for one member before the next one is asked, too, ms. A member that is cut off
  * from the others or hangs accepts the call, and checks no password.
  */
-const nextMs = 1000;
+const hedgeDelayMs = 1000;
 
-export interface SignedIn {
+export interface SharedLoginResult {
   /** The same settings, with a token instead of user and password. */
   readonly client: ClientOptions;
   /** Why the login was refused. The client then calls without credentials. */
@@ -26,13 +26,13 @@ export interface SignedIn {
 }
 
 /** A member's answer to a login. `token` is undefined when the cluster has no users. */
-interface Answer {
+interface LoginResponse {
   readonly token?: string | undefined;
   readonly refused?: string | undefined;
   readonly unanswered?: boolean | undefined;
 }
 
-export async function signIn(options: ClientOptions, timeoutMs: number): Promise<SignedIn> {
+export async function loginToAnyMember(options: ClientOptions, timeoutMs: number): Promise<SharedLoginResult> {
   const { username, password } = options;
   if (options.token !== undefined || username === undefined || password === undefined || options.endpoints.length === 0)
     return { client: options };
@@ -43,16 +43,16 @@ export async function signIn(options: ClientOptions, timeoutMs: number): Promise
     typeof password === 'string'
       ? password
       : (refused?: string) => (refused === undefined ? (secret ??= Promise.resolve(password())) : password(refused));
-  const attempt = (i: number, signal: AbortSignal): Promise<Answer | undefined> =>
-    logIn({ ...options, endpoints: options.endpoints.slice(i, i + 1), password: once }, timeoutMs, signal);
-  const answer: Answer = (await firstAnswer(options.endpoints.length, nextMs, attempt)) ?? { unanswered: true };
+  const attempt = (i: number, signal: AbortSignal): Promise<LoginResponse | undefined> =>
+    loginToMember({ ...options, endpoints: options.endpoints.slice(i, i + 1), password: once }, timeoutMs, signal);
+  const answer: LoginResponse = (await hedgeAttempts(options.endpoints.length, hedgeDelayMs, attempt)) ?? { unanswered: true };
   const { token, refused, unanswered } = answer;
   if (refused !== undefined) return { client: stranger, refused };
   return token === undefined ? { client: stranger, unanswered } : { client: { ...stranger, token } };
 }
 
 /** Returns undefined when the member does not answer the question. */
-async function logIn(options: ClientOptions, timeoutMs: number, signal: AbortSignal): Promise<Answer | undefined> {
+async function loginToMember(options: ClientOptions, timeoutMs: number, signal: AbortSignal): Promise<LoginResponse | undefined> {
   let token = options.tokens?.load();
   const tokens = {
     load: () => token,
@@ -64,11 +64,11 @@ async function logIn(options: ClientOptions, timeoutMs: number, signal: AbortSig
   const client = new Client({ ...options, tokens, connectTimeoutMs: timeoutMs, failFast: true });
   try {
     // Any read will do: if the stored token has expired, the client logs in again.
-    await client.call(KV.range, { key: utf8('health'), serializable: true, countOnly: true }, { timeoutMs, signal });
+    await client.call(KV.range, { key: utf8Bytes('health'), serializable: true, countOnly: true }, { timeoutMs, signal });
     return { token };
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
-    if (reasonOf(error.status) === 'authFailed') return { refused: error.message };
+    if (etcdErrorName(error.status) === 'authFailed') return { refused: error.message };
     return token === undefined ? undefined : { token };
   } finally {
     client.close();

@@ -2,7 +2,7 @@
 import { setMaxListeners } from 'node:events';
 
 /** A signal that fires with the first of several others, until it is released. */
-export interface Either {
+export interface CombinedAbortSignal {
   readonly signal: AbortSignal;
   release(): void;
 }
@@ -11,7 +11,7 @@ export interface Either {
  * Not `AbortSignal.any`: in Node 20, each use leaves memory on the source signals, and a session's
  * signal may live for months.
  */
-export function either(...signals: readonly (AbortSignal | undefined)[]): Either {
+export function combineAbortSignals(...signals: readonly (AbortSignal | undefined)[]): CombinedAbortSignal {
   const any = new AbortController();
   const undo: (() => void)[] = [];
   const release = (): void => {
@@ -27,7 +27,7 @@ export function either(...signals: readonly (AbortSignal | undefined)[]): Either
       release();
       any.abort(signal.reason);
     };
-    allowMany(signal);
+    allowManyAbortListeners(signal);
     signal.addEventListener('abort', fire);
     undo.push(() => signal.removeEventListener('abort', fire));
   }
@@ -36,7 +36,7 @@ export function either(...signals: readonly (AbortSignal | undefined)[]): Either
 }
 
 /** Node warns of a leak from the eleventh listener on. One signal for many calls is normal here. */
-export function allowMany(signal: AbortSignal): void {
+export function allowManyAbortListeners(signal: AbortSignal): void {
   try {
     setMaxListeners(0, signal);
   } catch {

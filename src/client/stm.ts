@@ -3,11 +3,11 @@ import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { asBuffer, equalBytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import { bytes, checkClient, compare, op, type Bytes, type Client } from './client.ts';
-import { callOptions, checkOptions } from './known-options.ts';
+import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from './client.ts';
+import { callOptionSchema, validateOptions } from './known-options.ts';
 import { sleep } from './connection.ts';
 import { EtcdError } from './errors.ts';
-import { revisionOf } from './revision.ts';
+import { responseRevision } from './revision.ts';
 
 /** Reads and writes keys inside `stm`. Reads include the function's own writes. */
 export interface StmView {
@@ -39,7 +39,7 @@ const stmPauseMsMax = 100;
  */
 export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, options: CallOptions = {}): Promise<T> {
   checkClient(client, 'stm');
-  checkOptions(options, callOptions, 'stm');
+  validateOptions(options, callOptionSchema, 'stm');
   for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {
     if (attempt > 0) await sleep(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
     // Both maps are indexed by the key's bytes as latin1.
@@ -53,7 +53,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     let compacted = false;
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {
-      const key = bytes(wanted);
+      const key = argumentToBytes(wanted);
       const name = nameOf(key);
       const written = writes.get(name);
       if (written !== undefined) return written.value;
@@ -62,13 +62,13 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
           compacted = error instanceof EtcdError && error.reason === 'compacted';
           throw error;
         });
-        if (revision === 0) revision = revisionOf(response);
+        if (revision === 0) revision = responseRevision(response);
         reads.set(name, { key, kv: response.kvs[0] });
       }
       return reads.get(name)?.kv?.value;
     };
     const write = (wanted: Bytes, value: Uint8Array | undefined): void => {
-      const key = bytes(wanted);
+      const key = argumentToBytes(wanted);
       writes.set(nameOf(key), { key, value });
     };
     const view: StmView = {
@@ -82,7 +82,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       },
       put(key, value) {
         const known = typeof value === 'string' && garbled.has(value);
-        const put = known ? garbled.get(value) : bytes(value);
+        const put = known ? garbled.get(value) : argumentToBytes(value);
         if (put === undefined) throw new TypeError('several values are no UTF-8 and look alike as text: use getBytes');
         write(key, put);
       },

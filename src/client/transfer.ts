@@ -1,27 +1,27 @@
 /** Copies or moves keys from one prefix to another. */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { type Conflict, type PairChange, unchangedSince } from './pair-change.ts';
-import { pairDifferences, type Pairs } from './pair-differences.ts';
+import { type KeyConflict, type PlannedChange, modRevisionGuard } from './pair-change.ts';
+import { diffKeyValues, type SortedKeyValues } from './pair-differences.ts';
 
-export interface TransferOptions {
+export interface CopyOrMoveOptions {
   /** Moves: writes the new key and deletes the old one in the same transaction. */
   readonly move: boolean;
   /** Overwrites keys that exist with a different value. */
   readonly overwrite: boolean;
 }
 
-const sizeOf = (kv: KeyValue): number => kv.key.length + kv.value.length;
+const keyValueBytes = (kv: KeyValue): number => kv.key.length + kv.value.length;
 
 /**
  * The changes that copy or move each key below `from` to `to`. A copy keeps the lease of its
  * original.
  */
-export async function* transferChanges(
-  from: Pairs,
-  to: Pairs,
-  { move, overwrite }: TransferOptions,
-): AsyncGenerator<PairChange | Conflict, void> {
-  for await (const d of pairDifferences(to, from, { same: true })) {
+export async function* planCopyOrMove(
+  from: SortedKeyValues,
+  to: SortedKeyValues,
+  { move, overwrite }: CopyOrMoveOptions,
+): AsyncGenerator<PlannedChange | KeyConflict, void> {
+  for await (const d of diffKeyValues(to, from, { same: true })) {
     if (d?.new === undefined) continue;
     const { old, new: source } = d;
     const key = Buffer.concat([to.prefix, d.key]);
@@ -40,9 +40,9 @@ export async function* transferChanges(
     yield {
       sign: move ? '>' : d.change === 'added' ? '+' : '~',
       key: move ? source.key : key,
-      compare: [unchangedSince(key, old?.modRevision ?? 0), ...(move ? [unchangedSince(source.key, source.modRevision)] : [])],
+      compare: [modRevisionGuard(key, old?.modRevision ?? 0), ...(move ? [modRevisionGuard(source.key, source.modRevision)] : [])],
       operations: [...(isThere ? [] : [put]), ...(move ? [remove] : [])],
-      bytes: sizeOf(source),
+      bytes: keyValueBytes(source),
     };
   }
 }

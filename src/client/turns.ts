@@ -11,21 +11,21 @@ import {
 } from '../api/gen/etcdserverpb.ts';
 import * as rpc from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
-import { copyBytes, equalBytes, prefixEnd, utf8, utf8Text } from '../base/bytes.ts';
+import { copyBytes, equalBytes, prefixEnd, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { compare, op, type Client } from './client.ts';
 import { sleep } from './connection.ts';
 import { WatchCanceledError } from './errors.ts';
-import { despiteOutages } from './outage.ts';
-import { leaseGone, type Session, type WaitOptions } from './session.ts';
-import { revisionOf } from './revision.ts';
+import { retryWhileUnreachable } from './outage.ts';
+import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
+import { responseRevision } from './revision.ts';
 
-export const joinKey = (prefix: Uint8Array, lease: bigint): Uint8Array => Buffer.concat([prefix, utf8(lease.toString(16))]);
+export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array => Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);
 
 /** The owner: the pair with the lowest create revision under the prefix. */
-const ownerOp = (prefix: Uint8Array): Init<RequestOp> => ({
+const ownerOp = (prefix: Uint8Array): MessageInit<RequestOp> => ({
   requestRange: { key: prefix, rangeEnd: prefixEnd(prefix), sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.CREATE, limit: 1 },
 });
 
@@ -36,7 +36,7 @@ const ownerOp = (prefix: Uint8Array): Init<RequestOp> => ({
  * Keys that somebody restored or copied in one transaction share their create revision, and each
  * would count as the oldest. A session that finds its key so goes to the end of the queue.
  */
-export async function enlist(
+export async function joinLockQueue(
   session: Pick<Session, 'client' | 'lease'>,
   prefix: Uint8Array,
   key: Uint8Array,
@@ -52,9 +52,9 @@ export async function enlist(
       .then(op.put(key, value, { lease }), ownerOp(prefix))
       .else(op.get(key), ownerOp(prefix))
       .commit({ signal })
-      .catch(leaseGone);
+      .catch(rethrowAsLeaseExpired);
     const owner = response.responses[1]?.responseRange?.kvs[0];
-    if (response.succeeded) return { response, revision: revisionOf(response), owner };
+    if (response.succeeded) return { response, revision: responseRevision(response), owner };
     const revision = response.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0;
     const created = { minCreateRevision: revision, maxCreateRevision: revision };
     const { kvs } = await client.call(
@@ -63,7 +63,7 @@ export async function enlist(
       { signal },
     );
     if (kvs.length === 1 && kvs.every((kv) => equalBytes(kv.key, key))) return { response, revision, owner };
-    await deletePlace(client, key, revision, { signal });
+    await deleteWaiterKey(client, key, revision, { signal });
   }
 }
 
@@ -72,7 +72,7 @@ export async function enlist(
  * may carry out the deletion after the session has taken the lock again.
  * @param created  the key's create revision; read first when unknown
  */
-export async function deletePlace(client: Client, key: Uint8Array, created: number | undefined, options: CallOptions): Promise<void> {
+export async function deleteWaiterKey(client: Client, key: Uint8Array, created: number | undefined, options: CallOptions): Promise<void> {
   const revision = created ?? (await client.getOne(key, { ...options, keysOnly: true }))?.createRevision;
   if (revision === undefined) return;
   await client
@@ -86,36 +86,36 @@ export async function deletePlace(client: Client, key: Uint8Array, created: numb
  * How long to wait until an unwanted key is deleted, ms. Deleting it then continues in the
  * background.
  */
-export const withdrawMs = 1000;
+export const waiterKeyDeleteTimeoutMs = 1000;
 /** Pause before an unwanted key is deleted again, ms. */
-const againMs = 500;
+const retryDelayMs = 500;
 
 /**
  * After these errors, nobody knows whether the key is still there, and another attempt may succeed.
  */
-const passing: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.ResourceExhausted]);
-export const mayStay = (error: unknown): boolean => error instanceof RpcError && passing.has(error.code);
+const transientErrors: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.ResourceExhausted]);
+export const isRetryableDeleteError = (error: unknown): boolean => error instanceof RpcError && transientErrors.has(error.code);
 
 /**
  * Deletes a key that its owner no longer wants. If it stayed, it would block everybody behind it
  * for as long as the session lives, so this continues until a member answers or the session ends.
  */
-export async function removeUnwanted({ client, lost }: Session, remove: (options: CallOptions) => Promise<unknown>): Promise<void> {
+export async function deleteAbandonedKey({ client, lost }: Session, remove: (options: CallOptions) => Promise<unknown>): Promise<void> {
   while (!client.connection.closed) {
     try {
-      await remove({ timeoutMs: withdrawMs });
+      await remove({ timeoutMs: waiterKeyDeleteTimeoutMs });
       return;
     } catch (error) {
-      if (!mayStay(error) || lost.aborted) return;
+      if (!isRetryableDeleteError(error) || lost.aborted) return;
     }
-    await sleep(againMs, lost).catch(() => undefined);
+    await sleep(retryDelayMs, lost).catch(() => undefined);
   }
 }
 
-/** Waits for `done`, but not longer than `withdrawMs`. Returns whether it is done. */
-export async function withinReason(done: Promise<void>): Promise<boolean> {
+/** Waits for `done`, but not longer than `waiterKeyDeleteTimeoutMs`. Returns whether it is done. */
+export async function awaitKeyDeletionBriefly(done: Promise<void>): Promise<boolean> {
   const over = new AbortController();
-  const late = sleep(withdrawMs, over.signal).then(
+  const late = sleep(waiterKeyDeleteTimeoutMs, over.signal).then(
     () => false,
     () => false,
   );
@@ -125,11 +125,11 @@ export async function withinReason(done: Promise<void>): Promise<boolean> {
 }
 
 /** Deletes the key of an abandoned wait. Returns false if no member has answered yet. */
-export function withdraw(session: Session, key: Uint8Array): Promise<boolean> {
-  return withinReason(removeUnwanted(session, (options) => session.client.delete(key, options)));
+export function leaveLockQueue(session: Session, key: Uint8Array): Promise<boolean> {
+  return awaitKeyDeletionBriefly(deleteAbandonedKey(session, (options) => session.client.delete(key, options)));
 }
 
-export interface QueueOptions extends WaitOptions {
+export interface LockQueueOptions extends WaitOptions {
   /**
    * Matches what follows the prefix in this queue's keys, when unrelated keys may have the same
    * prefix.
@@ -138,17 +138,17 @@ export interface QueueOptions extends WaitOptions {
 }
 
 /** Keys read at a time when looking for a predecessor. */
-const keysAtOnce = 1000;
+const pageKeys = 1000;
 
 /**
  * The newest key of the queue that is older than `revision`, with the revision at which it was
  * read.
  */
-export async function lastBefore(
+export async function findPrecedingWaiter(
   client: Client,
   prefix: Uint8Array,
   revision: number,
-  { signal, places }: QueueOptions,
+  { signal, places }: LockQueueOptions,
 ): Promise<{ readonly place: KeyValue | undefined; readonly asOf: number }> {
   for (let newest = revision - 1, limit = 1; ;) {
     const older = await client.call(
@@ -166,21 +166,21 @@ export async function lastBefore(
     );
     const place = older.kvs.find((kv) => places?.test(utf8Text(kv.key.subarray(prefix.length))) !== false);
     const last = older.kvs.at(-1);
-    if (place !== undefined || last === undefined || older.kvs.length < limit) return { place, asOf: revisionOf(older) };
+    if (place !== undefined || last === undefined || older.kvs.length < limit) return { place, asOf: responseRevision(older) };
     // Further keys may share the last create revision, so read it again: with a larger limit if it
     // filled the page.
-    limit = Math.max(keysAtOnce, last.createRevision === newest ? 2 * limit : 0);
+    limit = Math.max(pageKeys, last.createRevision === newest ? 2 * limit : 0);
     newest = last.createRevision;
   }
 }
 
 /** Waits until the queue has no key older than `revision`. @throws the signal's reason */
-export async function waitForOlder(client: Client, prefix: Uint8Array, revision: number, options: QueueOptions): Promise<void> {
+export async function waitForEarlierWaiters(client: Client, prefix: Uint8Array, revision: number, options: LockQueueOptions): Promise<void> {
   for (;;) {
-    const { place, asOf } = await despiteOutages(() => lastBefore(client, prefix, revision, options), options.signal);
+    const { place, asOf } = await retryWhileUnreachable(() => findPrecedingWaiter(client, prefix, revision, options), options.signal);
     if (place === undefined) return;
     try {
-      await despiteOutages(() => waitDeleted(client, place.key, asOf, options), options.signal);
+      await retryWhileUnreachable(() => waitForKeyDeletion(client, place.key, asOf, options), options.signal);
     } catch (error) {
       // Compacted during a disconnect: read whether the key still exists.
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
@@ -193,7 +193,7 @@ export async function waitForOlder(client: Client, prefix: Uint8Array, revision:
  * @param revision  a revision at which the key existed.
  * @throws the signal's reason; WatchCanceledError after a compaction
  */
-export async function waitDeleted(client: Client, key: Uint8Array, revision: number, options: WaitOptions): Promise<void> {
+export async function waitForKeyDeletion(client: Client, key: Uint8Array, revision: number, options: WaitOptions): Promise<void> {
   const watcher = client.watch(copyBytes(key), { startRevision: revision, noPut: true, signal: options.signal });
   // Leaving the loop ends the watch.
   for await (const batch of watcher) if (batch.events.length > 0) return;

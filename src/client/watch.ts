@@ -5,21 +5,21 @@
  */
 import { Watch as WatchRpc } from '../api/gen/methods.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../api/gen/etcdserverpb.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { Queue } from '../base/queue.ts';
 import { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import { closedStatus } from '../wire/channel-options.ts';
-import type { Event, WatchAnswer } from './answers.ts';
-import type { Slot } from './balancer.ts';
+import { channelClosedStatus } from '../wire/channel-options.ts';
+import type { Event, ClientWatchResponse } from './answers.ts';
+import type { BalancerEndpoint } from './balancer.ts';
 import { sleep } from './connection.ts';
-import { EtcdError, isStaleToken, reasonOf, unreached, WatchCanceledError } from './errors.ts';
+import { EtcdError, isStaleToken, etcdErrorName, unreachableError, WatchCanceledError } from './errors.ts';
 import type { CallLayer } from './layer.ts';
-import { ordersProgress, ProgressRequests, type WatchOrigin } from './progress-requests.ts';
-import { mayRetry } from './retry.ts';
-import { allowMany } from './signals.ts';
-import { revisionOf } from './revision.ts';
-import { WholeRevisions } from './whole-revisions.ts';
+import { sendsProgressAfterEvents, WatchProgressTracker, type WatchProgressPosition } from './progress-requests.ts';
+import { isCallRetryable } from './retry.ts';
+import { allowManyAbortListeners } from './signals.ts';
+import { responseRevision } from './revision.ts';
+import { WatchFragmentAssembler } from './whole-revisions.ts';
 
 const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 
@@ -40,13 +40,13 @@ const eventBytes = 200;
  * Watches that may await the server's confirmation; further ones are sent later. A stream handles
  * each message more slowly the more of them are unsent.
  */
-const creatingMax = 256;
+const pendingCreatesMax = 256;
 
 /** How long a member may take to report its version, ms. */
-const versionMs = 5000;
+const versionTimeoutMs = 5000;
 
 /** Logins in a row that may fail to help before a watch ends. */
-const refusalsMax = 10;
+const authRetriesMax = 10;
 
 const resumable: ReadonlySet<Code> = new Set([Code.Unavailable, Code.OK, Code.Internal, Code.Unknown]);
 
@@ -61,19 +61,19 @@ const requireLeader: CallOptions = { metadata: { hasleader: 'true' } };
  * means that a proxy closed an idle stream. A learner serves no watches, but another endpoint may.
  */
 function mayResume(status: Status, endpoints: number): boolean {
-  if (endpoints > 1 && reasonOf(status) === 'notSupportedForLearner') return true;
-  return resumable.has(status.code) || (status.code === Code.Canceled && status.message !== closedStatus.message);
+  if (endpoints > 1 && etcdErrorName(status) === 'notSupportedForLearner') return true;
+  return resumable.has(status.code) || (status.code === Code.Canceled && status.message !== channelClosedStatus.message);
 }
 
 /**
  * Whether a watch was refused because of its token. The server sends a text:
  * `rpc error: code = Unauthenticated desc = etcdserver: invalid auth token`.
  */
-export function isStaleReason(cancelReason: string): boolean {
+export function isStaleTokenCancelReason(cancelReason: string): boolean {
   const text = /desc = (.*)$/.exec(cancelReason)?.[1] ?? cancelReason;
-  return staleTexts.has(text);
+  return staleTokenMessages.has(text);
 }
-const staleTexts: ReadonlySet<string> = new Set(
+const staleTokenMessages: ReadonlySet<string> = new Set(
   Object.entries(errors).flatMap(([name, status]) => (isStaleToken(name as ErrorName) ? [status.message] : [])),
 );
 
@@ -90,13 +90,13 @@ export interface WatchBatch {
    */
   readonly revision: number;
   /** The server's answer as received. */
-  readonly raw: WatchAnswer;
+  readonly raw: ClientWatchResponse;
 }
 
 /** An open watch: iterate over it, or set the callbacks. */
 export class Watcher implements AsyncIterable<WatchBatch> {
   /** The request that was sent to the server. */
-  readonly request: Init<WatchCreateRequest>;
+  readonly request: MessageInit<WatchCreateRequest>;
   /** All events before this revision were delivered. 0 until known. */
   nextRevision: number;
   /**
@@ -123,7 +123,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   /** When the watch was created: the search for a member is limited by this. @internal */
   readonly since = performance.now();
   /** Its position on the current stream, once confirmed there. @internal */
-  origin: WatchOrigin = { requestsBefore: 0, confirmedAt: 0 };
+  origin: WatchProgressPosition = { requestsBefore: 0, confirmedAt: 0 };
   /**
    * Earlier events are repeats. Unlike `nextRevision`, progress notifications do not move it, so that
    * a wrong one makes the watch drop nothing.
@@ -132,20 +132,20 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   repeatsBefore = 0;
   /** The server's answer that ended the watch. @internal */
   canceledBy: WatchResponse | undefined;
-  readonly #ready = settling();
-  #beginBy = Infinity;
+  readonly #ready = createDeferred();
+  #latestStartRevision = Infinity;
   readonly #hub: WatchClient;
   readonly #queue: WatchBatch[] = [];
   #queuedBytes = 0;
-  #resting = false;
+  #paused = false;
   readonly #waiting: (() => void)[] = [];
   #forget: (() => void) | undefined;
   #ended = false;
   #error: Error | undefined;
-  readonly #whole = new WholeRevisions(modRevisionOf);
+  readonly #assembler = new WatchFragmentAssembler(modRevisionOf);
 
   /** @internal */
-  constructor(hub: WatchClient, request: Init<WatchCreateRequest>, overlap: boolean) {
+  constructor(hub: WatchClient, request: MessageInit<WatchCreateRequest>, overlap: boolean) {
     this.#hub = hub;
     this.request = request;
     this.overlap = overlap;
@@ -162,7 +162,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * continues after the last delivered event.
    */
   get resting(): boolean {
-    return this.#resting;
+    return this.#paused;
   }
 
   /** Ends the watch. */
@@ -173,7 +173,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
 
   /** Cancels the watch when the signal fires, or at once if it has already fired. */
   cancelOn(signal: AbortSignal): void {
-    allowMany(signal);
+    allowManyAbortListeners(signal);
     const stop = (): void => this.cancel();
     this.#forget = () => signal.removeEventListener('abort', stop);
     signal.addEventListener('abort', stop);
@@ -210,8 +210,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * watch must not miss later changes.
    * @internal
    */
-  beginBy(revision: number | undefined): void {
-    if (revision !== undefined && !this.confirmed) this.#beginBy = Math.min(this.#beginBy, revision);
+  startNoLaterThan(revision: number | undefined): void {
+    if (revision !== undefined && !this.confirmed) this.#latestStartRevision = Math.min(this.#latestStartRevision, revision);
   }
 
   /**
@@ -219,8 +219,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * revision. Returns the first revision to deliver.
    * @internal
    */
-  firstWanted(confirmedAt: number): number {
-    return Math.min(confirmedAt + 1, this.#beginBy);
+  firstWantedRevision(confirmedAt: number): number {
+    return Math.min(confirmedAt + 1, this.#latestStartRevision);
   }
 
   /**
@@ -229,11 +229,11 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * @internal
    */
   receive(response: WatchResponse, isCovered = true): void {
-    let events = this.#whole.take(response.events as Event[], response.fragment);
+    let events = this.#assembler.take(response.events as Event[], response.fragment);
     const last = events.at(-1)?.kv.modRevision;
     if (response.fragment && last === undefined) return;
     // The server is further than the events that have arrived, so a program must not continue there.
-    let revision = response.fragment && last !== undefined ? last : revisionOf(response);
+    let revision = response.fragment && last !== undefined ? last : responseRevision(response);
     // After a reconnect, the server may repeat events. Only whole revisions are ever delivered, so
     // drop everything up to the last one.
     if (last !== undefined) {
@@ -242,16 +242,16 @@ export class Watcher implements AsyncIterable<WatchBatch> {
       this.nextRevision = this.repeatsBefore = last + 1;
     } else if (!isCovered) revision = Math.min(revision, this.nextRevision - 1);
     else if (revision >= this.nextRevision) this.nextRevision = revision + 1;
-    const batch: WatchBatch = { events, revision, raw: { ...response, fragment: false, events } as WatchAnswer };
+    const batch: WatchBatch = { events, revision, raw: { ...response, fragment: false, events } as ClientWatchResponse };
     if (this.onBatch !== undefined) {
       this.onBatch(batch);
       return;
     }
     this.#queue.push(batch);
-    this.#queuedBytes += bytesOf(batch);
+    this.#queuedBytes += batchBytes(batch);
     this.#wake();
     if (this.#queuedBytes >= queueBytesMax) {
-      this.#resting = true;
+      this.#paused = true;
       this.#hub.rest(this);
     }
   }
@@ -262,7 +262,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * @internal
    */
   passed(revision: number): void {
-    if (this.#whole.incomplete === 0) this.nextRevision = Math.max(this.nextRevision, revision + 1);
+    if (this.#assembler.incomplete === 0) this.nextRevision = Math.max(this.nextRevision, revision + 1);
   }
 
   /**
@@ -272,7 +272,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    */
   interrupted(): void {
     this.id = -1;
-    this.#whole.clear();
+    this.#assembler.clear();
     this.onInterrupted?.();
   }
 
@@ -329,9 +329,9 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     for (;;) {
       const batch = this.#queue.shift();
       if (batch !== undefined) {
-        this.#queuedBytes -= bytesOf(batch);
-        if (this.#resting && this.#queuedBytes < queueBytesMax / 2) {
-          this.#resting = false;
+        this.#queuedBytes -= batchBytes(batch);
+        if (this.#paused && this.#queuedBytes < queueBytesMax / 2) {
+          this.#paused = false;
           this.#hub.goOn(this);
         }
         return { done: false, value: batch };
@@ -353,7 +353,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
  * A promise with its resolve and reject functions. Its rejection is not an error if nobody waits
  * for it.
  */
-function settling(): { readonly promise: Promise<void>; readonly resolve: () => void; readonly reject: (error: Error) => void } {
+function createDeferred(): { readonly promise: Promise<void>; readonly resolve: () => void; readonly reject: (error: Error) => void } {
   let resolve = (): void => {};
   let reject = (_error: Error): void => {};
   const promise = new Promise<void>((a, b) => {
@@ -364,7 +364,7 @@ function settling(): { readonly promise: Promise<void>; readonly resolve: () => 
   return { promise, resolve, reject };
 }
 
-function bytesOf(batch: WatchBatch): number {
+function batchBytes(batch: WatchBatch): number {
   let bytes = eventBytes;
   for (const { kv, prevKv } of batch.events) bytes += eventBytes + kv.key.length + kv.value.length + (prevKv?.value.length ?? 0);
   return bytes;
@@ -372,8 +372,8 @@ function bytesOf(batch: WatchBatch): number {
 
 /** What is known about the member of one stream, and about the progress requests sent to it. */
 interface StreamProgress {
-  readonly slot: Slot;
-  readonly requests: ProgressRequests;
+  readonly slot: BalancerEndpoint;
+  readonly requests: WatchProgressTracker;
   /** Whether its notifications follow the events that they cover. Checked before the first request. */
   order: 'unknown' | 'ordered' | 'unordered';
   /** Requests that wait for that check. */
@@ -415,7 +415,7 @@ export class WatchClient {
     this.#options = options ?? (this.#movesOn ? requireLeader : {});
   }
 
-  watch(request: Init<WatchCreateRequest>, options: { readonly overlap?: boolean } = {}): Watcher {
+  watch(request: MessageInit<WatchCreateRequest>, options: { readonly overlap?: boolean } = {}): Watcher {
     const watcher = new Watcher(this, request, options.overlap === true);
     if (this.#abort.signal.aborted) {
       // The client is closed: end the watch as `close` ended the others.
@@ -470,10 +470,10 @@ export class WatchClient {
       });
   }
 
-  async #checkOrder(slot: Slot): Promise<StreamProgress['order']> {
+  async #checkOrder(slot: BalancerEndpoint): Promise<StreamProgress['order']> {
     try {
-      const version = await this.#connection.versionOf?.(slot, { metadata: this.#options.metadata, timeoutMs: versionMs });
-      return version === undefined || ordersProgress(version) ? 'ordered' : 'unordered';
+      const version = await this.#connection.versionOf?.(slot, { metadata: this.#options.metadata, timeoutMs: versionTimeoutMs });
+      return version === undefined || sendsProgressAfterEvents(version) ? 'ordered' : 'unordered';
     } catch (error) {
       // The old versions report theirs to anybody, so a member that refuses is a newer one.
       const isRefused = error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
@@ -526,14 +526,14 @@ export class WatchClient {
   }
 
   #createSome(): void {
-    while (this.#creating.length < creatingMax) {
+    while (this.#creating.length < pendingCreatesMax) {
       const watcher = this.#uncreated.shift();
       if (watcher === undefined) return;
-      if (!watcher.ended) this.#askFor(watcher);
+      if (!watcher.ended) this.#sendCreateRequest(watcher);
     }
   }
 
-  #askFor(watcher: Watcher): void {
+  #sendCreateRequest(watcher: Watcher): void {
     this.#creating.push(watcher);
     watcher.origin = { requestsBefore: this.#progress?.requests.sent ?? 0, confirmedAt: Infinity };
     const { nextRevision, overlap } = watcher;
@@ -549,13 +549,13 @@ export class WatchClient {
     this.#opening = true;
     try {
       while (this.#watchers.size > 0 && !this.#abort.signal.aborted) {
-        let opened: { stream: ClientStream<WatchRequest, WatchResponse>; slot: Slot };
+        let opened: { stream: ClientStream<WatchRequest, WatchResponse>; slot: BalancerEndpoint };
         try {
           opened = await this.#connection.stream(WatchRpc.watch, this.#options);
         } catch (error) {
           // A login may reach nobody but a learner, while the voters are away.
-          if (error instanceof RpcError && mayRetry(error, false, this.#connection.endpoints.length)) {
-            this.#giveUp(error.status);
+          if (error instanceof RpcError && isCallRetryable(error, false, this.#connection.endpoints.length)) {
+            this.#failUnconnectedWatches(error.status);
             await sleep(this.#nextPause(), this.#abort.signal).catch(() => undefined);
             continue;
           }
@@ -573,7 +573,7 @@ export class WatchClient {
         }
         this.#stream = stream;
         const order = this.#connection.versionOf === undefined ? 'ordered' : 'unknown';
-        this.#progress = { slot, requests: new ProgressRequests(), order, waiting: 0 };
+        this.#progress = { slot, requests: new WatchProgressTracker(), order, waiting: 0 };
         stream.onMessage = (m) => this.#onMessage(m);
         stream.onEnd = (status) => this.#onEnd(slot, status);
         for (const w of this.#watchers) if (!w.resting) this.#create(w);
@@ -588,12 +588,12 @@ export class WatchClient {
    * Ends watches that never found a member within the timeout, as other calls do. A watch that was
    * confirmed once keeps trying.
    */
-  #giveUp(status: Status): void {
+  #failUnconnectedWatches(status: Status): void {
     const { reachTimeoutMs = Infinity, endpoints } = this.#connection;
     for (const w of [...this.#watchers]) {
       if (w.confirmed || performance.now() - w.since < reachTimeoutMs) continue;
       this.#watchers.delete(w);
-      w.end(unreached(endpoints, reachTimeoutMs, status));
+      w.end(unreachableError(endpoints, reachTimeoutMs, status));
     }
   }
 
@@ -622,7 +622,7 @@ export class WatchClient {
       return;
     }
     this.#progress?.requests.responded(watcher.origin);
-    if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true) watcher.passed(revisionOf(m));
+    if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true) watcher.passed(responseRevision(m));
     else watcher.receive(m);
   }
 
@@ -631,7 +631,7 @@ export class WatchClient {
     if (this.#progress === undefined) return;
     const { requests, order } = this.#progress;
     const origins = [...this.#byId.values()].map(({ origin }) => origin);
-    requests.notified(revisionOf(m), origins);
+    requests.notified(responseRevision(m), origins);
     for (const w of this.#byId.values()) w.receive(m, order === 'ordered' && requests.covers(w.origin));
     this.onProgress?.(m);
   }
@@ -651,8 +651,8 @@ export class WatchClient {
     // Replaces "from now on" by a revision as soon as one is known, so that a reconnect misses
     // nothing.
     if (watcher.nextRevision === 0) {
-      watcher.nextRevision = watcher.firstWanted(revisionOf(m));
-      if (watcher.nextRevision <= revisionOf(m)) {
+      watcher.nextRevision = watcher.firstWantedRevision(responseRevision(m));
+      if (watcher.nextRevision <= responseRevision(m)) {
         // The client has learned of a newer write than this member had when it confirmed the watch.
         // Open the watch again from the revision after which changes are wanted.
         this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
@@ -661,7 +661,7 @@ export class WatchClient {
       }
     }
     watcher.id = m.watchId;
-    watcher.origin = { ...watcher.origin, confirmedAt: revisionOf(m) };
+    watcher.origin = { ...watcher.origin, confirmedAt: responseRevision(m) };
     watcher.repeatsBefore = watcher.nextRevision;
     this.#byId.set(m.watchId, watcher);
     watcher.confirm(m);
@@ -672,7 +672,7 @@ export class WatchClient {
    * refuses new watches, moves all watches to a new stream. Returns false when that would not help.
    */
   #renew(cancelReason: string): boolean {
-    if (!isStaleReason(cancelReason) || this.#refusals >= refusalsMax || !this.#connection.forgetToken()) return false;
+    if (!isStaleTokenCancelReason(cancelReason) || this.#refusals >= authRetriesMax || !this.#connection.forgetToken()) return false;
     this.#refusals++;
     this.#drop();
     for (const w of this.#watchers) w.interrupted();
@@ -709,12 +709,12 @@ export class WatchClient {
     this.#dropUnused();
   }
 
-  #onEnd(slot: Slot, status: Status): void {
+  #onEnd(slot: BalancerEndpoint, status: Status): void {
     this.#stream = undefined;
     this.#byId.clear();
     this.#forgetCreating();
-    const stale = isStaleToken(reasonOf(status)) && ++this.#refusals <= refusalsMax && this.#connection.forgetToken();
-    const leaderless = reasonOf(status) === 'noLeader';
+    const stale = isStaleToken(etcdErrorName(status)) && ++this.#refusals <= authRetriesMax && this.#connection.forgetToken();
+    const leaderless = etcdErrorName(status) === 'noLeader';
     const wanted = this.#options.signal?.aborted !== true && (!leaderless || this.#movesOn);
     const retry = stale || (mayResume(status, this.#connection.endpoints.length) && wanted);
     for (const w of [...this.#watchers]) {
@@ -724,7 +724,7 @@ export class WatchClient {
         w.end(new EtcdError(new RpcError(status), slot.endpoint.text));
       }
     }
-    if (status.code === Code.Unavailable && !leaderless) this.#giveUp(status);
+    if (status.code === Code.Unavailable && !leaderless) this.#failUnconnectedWatches(status);
     if (this.#watchers.size === 0 || this.#abort.signal.aborted) return;
     this.#connection.streamFailed(slot);
     this.#resume(this.#nextPause());

@@ -5,18 +5,18 @@
 import { lookup as lookupName } from 'node:dns/promises';
 import type { Member } from '../api/gen/etcdserverpb.ts';
 import { Code, RpcError } from '../api/status.ts';
-import { type Knock, knock } from './knock.ts';
-import { isProxyList, membersNow, membersOf, withKnownMembers } from './members-of.ts';
+import { type PeerPortProbe, probePeerPort } from './knock.ts';
+import { isGrpcProxyMemberList, refetchMembersIfPartitioned, fetchMemberList, attachLeaderMemberLists } from './members-of.ts';
 import { type ClientOptions, parseEndpoint } from './options.ts';
-import { spareOf } from './spare.ts';
-import { type MemberPresence, presenceOf } from './presence.ts';
-import { idOf, isAnswer, type Sighting } from './sighting.ts';
-import { signIn } from './sign-in.ts';
-import { doubtedOf, unheardMs } from './unheard.ts';
-import { addressOf, type Looking, type Visit, visit } from './visit.ts';
+import { faultTolerance } from './spare.ts';
+import { type MemberPresence, classifyMembers } from './presence.ts';
+import { observedMemberId, didEndpointRespond, type Observation } from './sighting.ts';
+import { loginToAnyMember } from './sign-in.ts';
+import { findSuspectedSilentMembers, memberSilenceMsMax } from './unheard.ts';
+import { canonicalEndpointAddress, type ProbeOptions, type EndpointProbe, probeEndpoint } from './visit.ts';
 
 /** Longest wait for one answer, ms. */
-const lookMsDefault = 3_000;
+const probeTimeoutMsDefault = 3_000;
 /**
  * How long to wait for answers before the peer URLs of the other members are tried as well, ms: a
  * machine that drops what is sent to it would take two full waits.
@@ -25,7 +25,7 @@ const graceMs = 500;
 /** How long a missing connection between two members is given to come back, ms. */
 const reconnectMs = 1_000;
 /** Pause between two readings that show whether the leader hears a member, ms: some heartbeats. */
-const listenMs = 250;
+const metricsSampleGapMs = 250;
 /** Maximum number of addresses that are checked; a longer list is a mistake. */
 const addressesMax = 64;
 
@@ -48,7 +48,7 @@ export interface HealthOptions {
    */
   readonly withYoung?: boolean | undefined;
   /** Looks up a host name; default: the system's resolver. @internal */
-  readonly lookup?: Looking['lookup'] | undefined;
+  readonly lookup?: ProbeOptions['lookup'] | undefined;
 }
 
 /** The result of `clusterHealth`. */
@@ -72,52 +72,52 @@ export interface ClusterHealth {
  * Checks the cluster without changing anything.
  * @throws EtcdError when `members` is not given and no endpoint lists them
  */
-export async function whoIsThere(options: ClientOptions, more: HealthOptions = {}): Promise<ClusterHealth> {
-  const lookMs = more.timeoutMs ?? lookMsDefault;
-  const { client } = await signIn(options, lookMs);
-  const looking: Looking = { client, lookMs, lookup: more.lookup ?? lookupName };
-  const known = more.members === undefined ? await membersOf(client, lookMs) : { members: more.members, clusterId: more.clusterId };
-  if (more.members === undefined && isProxyList(known.members)) throw new RpcError(proxyStatus);
-  const early: Visit[] = [];
+export async function checkCluster(options: ClientOptions, more: HealthOptions = {}): Promise<ClusterHealth> {
+  const lookMs = more.timeoutMs ?? probeTimeoutMsDefault;
+  const { client } = await loginToAnyMember(options, lookMs);
+  const looking: ProbeOptions = { client, lookMs, lookup: more.lookup ?? lookupName };
+  const known = more.members === undefined ? await fetchMemberList(client, lookMs) : { members: more.members, clusterId: more.clusterId };
+  if (more.members === undefined && isGrpcProxyMemberList(known.members)) throw new RpcError(proxyStatus);
+  const early: EndpointProbe[] = [];
   const beganMs = performance.now();
-  const visiting = visitAll(known.members, looking, (v) => early.push(v));
+  const visiting = probeAllMembers(known.members, looking, (v) => early.push(v));
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([visiting, new Promise((resolve) => (timer = setTimeout(resolve, graceMs)))]);
   clearTimeout(timer);
-  const ofCluster = (v: Visit): boolean => isOf(known.clusterId, v);
-  const knocking = knockAtSilent(known.members, early.filter(ofCluster), looking);
-  const aged = (v: Visit): Visit => (more.withYoung === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v);
-  const visits = (await withKnownMembers((await visiting).filter(ofCluster), client, lookMs)).map(aged);
-  const now = more.members === undefined ? await membersNow(client, known.clusterId, visits, lookMs) : undefined;
-  if (now !== undefined && idsOf(now.members) !== idsOf(known.members)) return whoIsThere(options, { ...more, ...now });
+  const ofCluster = (v: EndpointProbe): boolean => belongsToCluster(known.clusterId, v);
+  const knocking = probeSilentMembersPeerPorts(known.members, early.filter(ofCluster), looking);
+  const aged = (v: EndpointProbe): EndpointProbe => (more.withYoung === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v);
+  const visits = (await attachLeaderMemberLists((await visiting).filter(ofCluster), client, lookMs)).map(aged);
+  const now = more.members === undefined ? await refetchMembersIfPartitioned(client, known.clusterId, visits, lookMs) : undefined;
+  if (now !== undefined && memberIdsKey(now.members) !== memberIdsKey(known.members)) return checkCluster(options, { ...more, ...now });
   const others = (await visiting).filter((v) => !ofCluster(v));
   const knocks = await knocking;
-  const lookAgain = async (afterMs: number): Promise<Visit[]> => {
+  const lookAgain = async (afterMs: number): Promise<EndpointProbe[]> => {
     await new Promise((resolve) => setTimeout(resolve, afterMs));
     const shown = visits.filter((v) => v.metrics !== undefined);
-    return (await Promise.all(shown.map((v) => visit(v.endpoint, v.given, looking)))).map(aged);
+    return (await Promise.all(shown.map((v) => probeEndpoint(v.endpoint, v.given, looking)))).map(aged);
   };
-  const isApart = healthOf(known.members, visits, knocks).members.some((m) => m.apartFrom !== undefined);
+  const isApart = computeClusterHealth(known.members, visits, knocks).members.some((m) => m.apartFrom !== undefined);
   let later = isApart ? await lookAgain(reconnectMs) : visits;
-  while (doubtedOf(known.members, visits, later).length > 0) {
-    const isLast = performance.now() - beganMs > unheardMs;
-    later = await lookAgain(listenMs);
+  while (findSuspectedSilentMembers(known.members, visits, later).length > 0) {
+    const isLast = performance.now() - beganMs > memberSilenceMsMax;
+    later = await lookAgain(metricsSampleGapMs);
     if (isLast) break;
   }
-  return withOthers(healthOf(known.members, visits, knocks, later), known.members, others);
+  return annotateForeignClusters(computeClusterHealth(known.members, visits, knocks, later), known.members, others);
 }
 
 /** Says of a member that does not answer whether another cluster does so in its place. */
-function withOthers(health: ClusterHealth, members: readonly Member[], others: readonly Visit[]): ClusterHealth {
+function annotateForeignClusters(health: ClusterHealth, members: readonly Member[], others: readonly EndpointProbe[]): ClusterHealth {
   const explained = health.members.map((m): MemberPresence => {
-    const addresses = members.find(({ ID }) => ID === m.id)?.clientURLs.map((url) => addressOf(parseEndpoint(url, false)));
+    const addresses = members.find(({ ID }) => ID === m.id)?.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false)));
     const other = m.status === undefined ? others.find(({ address }) => addresses?.includes(address)) : undefined;
     return other === undefined ? m : { ...m, why: `another cluster answers at ${other.endpoint}${m.why === '' ? '' : `; ${m.why}`}` };
   });
   return { ...health, members: explained };
 }
 
-const idsOf = (members: readonly Member[]): string =>
+const memberIdsKey = (members: readonly Member[]): string =>
   members
     .map((m) => m.ID)
     .sort()
@@ -125,26 +125,26 @@ const idsOf = (members: readonly Member[]): string =>
 
 /**
  * Computes the result from answers that were already collected.
- * @param later  answers of a moment later, as in `presenceOf`
+ * @param later  answers of a moment later, as in `classifyMembers`
  */
-export function healthOf(
+export function computeClusterHealth(
   members: readonly Member[],
-  visits: readonly (Sighting & Pick<Visit, 'given'>)[],
-  knocks: readonly Knock[],
-  later?: readonly Sighting[],
+  visits: readonly (Observation & Pick<EndpointProbe, 'given'>)[],
+  knocks: readonly PeerPortProbe[],
+  later?: readonly Observation[],
 ): ClusterHealth {
-  const found = presenceOf(members, visits, knocks, later);
+  const found = classifyMembers(members, visits, knocks, later);
   // When two members claim to be leader, the one with the newer term is right: the other has not
   // yet learned of its replacement.
   const newest = found
     .flatMap(({ status, presence }) => (status === undefined || status.leader === 0n || presence === 'cut-off' ? [] : [status]))
     .sort((a, b) => b.raftTerm - a.raftTerm);
   const isKnown = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
-  const strangers = visits.filter((v) => v.given && isAnswer(v) && !isKnown(idOf(v)));
+  const strangers = visits.filter((v) => v.given && didEndpointRespond(v) && !isKnown(observedMemberId(v)));
   return {
     members: found,
     leader: newest[0]?.leader ?? 0n,
-    spare: spareOf(found),
+    spare: faultTolerance(found),
     strangers: strangers.map(({ endpoint, trouble, status }) => ({
       endpoint,
       status,
@@ -153,23 +153,23 @@ export function healthOf(
   };
 }
 
-function isOf(clusterId: bigint | undefined, { status }: Visit): boolean {
+function belongsToCluster(clusterId: bigint | undefined, { status }: EndpointProbe): boolean {
   const told = status?.header?.clusterId ?? 0n;
   return clusterId === undefined || told === 0n || told === clusterId;
 }
 
 /** @param each  receives each visit at once */
-function visitAll(members: readonly Member[], looking: Looking, each: (visit: Visit) => void): Promise<Visit[]> {
+function probeAllMembers(members: readonly Member[], looking: ProbeOptions, each: (visit: EndpointProbe) => void): Promise<EndpointProbe[]> {
   const { endpoints, tls } = looking.client;
   const asked = new Set<string>();
   const isNew = (endpoint: string, secure: boolean): boolean => {
-    const address = addressOf(parseEndpoint(endpoint, secure));
+    const address = canonicalEndpointAddress(parseEndpoint(endpoint, secure));
     return !asked.has(address) && asked.add(address).size <= addressesMax;
   };
   const given = endpoints.filter((e) => isNew(e, tls !== undefined));
   const advertised = members.flatMap((m) => m.clientURLs).filter((url) => isNew(url, false));
-  const go = async (endpoint: string, isGiven: boolean): Promise<Visit> => {
-    const found = await visit(endpoint, isGiven, looking);
+  const go = async (endpoint: string, isGiven: boolean): Promise<EndpointProbe> => {
+    const found = await probeEndpoint(endpoint, isGiven, looking);
     each(found);
     return found;
   };
@@ -177,8 +177,8 @@ function visitAll(members: readonly Member[], looking: Looking, each: (visit: Vi
 }
 
 /** Tries the peer URLs of members whose client URLs did not answer. */
-export function knockAtSilent(members: readonly Member[], visits: readonly Sighting[], looking: Looking): Promise<Knock[]> {
-  const met = new Set(visits.map(idOf));
+export function probeSilentMembersPeerPorts(members: readonly Member[], visits: readonly Observation[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
+  const met = new Set(visits.map(observedMemberId));
   const urls = members.filter((m) => !met.has(m.ID)).flatMap((m) => m.peerURLs);
-  return Promise.all([...new Set(urls)].slice(0, addressesMax).map((url) => knock(url, looking)));
+  return Promise.all([...new Set(urls)].slice(0, addressesMax).map((url) => probePeerPort(url, looking)));
 }

@@ -3,10 +3,10 @@
  * one message of many fragments, which may be a gigabyte, so each revision is passed on as soon as
  * it is complete.
  */
-export class WholeRevisions<T> {
+export class WatchFragmentAssembler<T> {
   readonly #revisionOf: (item: T) => number;
   /** The items of a revision that may continue in the next fragment. */
-  #begun: T[] = [];
+  #partial: T[] = [];
 
   constructor(revisionOf: (item: T) => number) {
     this.#revisionOf = revisionOf;
@@ -14,7 +14,7 @@ export class WholeRevisions<T> {
 
   /** Number of items of a revision that is not complete. */
   get incomplete(): number {
-    return this.#begun.length;
+    return this.#partial.length;
   }
 
   /**
@@ -22,7 +22,7 @@ export class WholeRevisions<T> {
    * @param isContinued  whether the message has further fragments
    */
   take(items: T[], isContinued: boolean): T[] {
-    const before = this.#begun;
+    const before = this.#partial;
     if (!isContinued && before.length === 0) return items;
     const revisionAt = (list: readonly T[], index: number): number | undefined => {
       const item = list.at(index);
@@ -35,12 +35,12 @@ export class WholeRevisions<T> {
       for (const item of items) before.push(item);
       return [];
     }
-    this.#begun = items.slice(end);
+    this.#partial = items.slice(end);
     return [...before, ...items.slice(0, end)];
   }
 
   /** Forgets the incomplete revision, which a new watch begins again. */
   clear(): void {
-    this.#begun = [];
+    this.#partial = [];
   }
 }

@@ -1,9 +1,9 @@
 /** Runs a function while holding a lock. */
 import { checkClient, type Bytes, type Client } from './client.ts';
 import { LeaseExpiredError } from './errors.ts';
-import { checkOptions, type Known, waitOptions } from './known-options.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema } from './known-options.ts';
 import { Mutex } from './mutex.ts';
-import { isOutage, pauseInOutage } from './outage.ts';
+import { isClusterOutageError, sleepBeforeOutageRetry } from './outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 
 /** The options of `withLock`. */
@@ -12,7 +12,7 @@ export interface LockOptions extends WaitOptions {
   readonly ttlSeconds?: number | undefined;
 }
 
-const lockOptions = { ...waitOptions, ttlSeconds: true } as const satisfies Known<LockOptions>;
+const lockOptions = { ...waitOptionSchema, ttlSeconds: true } as const satisfies OptionSchema<LockOptions>;
 const defaultTtlSeconds = 10;
 
 /**
@@ -36,7 +36,7 @@ export async function withLock<T>(
   options: LockOptions = {},
 ): Promise<T> {
   checkClient(client, 'withLock');
-  checkOptions(options, lockOptions, 'withLock');
+  validateOptions(options, lockOptions, 'withLock');
   if (typeof work !== 'function') throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
   const { signal, ttlSeconds = defaultTtlSeconds } = options;
   // Ending the lease deletes the lock's key. When no member answers, both expire by themselves.
@@ -53,8 +53,8 @@ export async function withLock<T>(
       if (session !== undefined) await close(session);
       session = undefined;
       signal?.throwIfAborted();
-      if (client.connection.closed || !(error instanceof LeaseExpiredError || isOutage(error))) throw error;
-      await pauseInOutage(signal);
+      if (client.connection.closed || !(error instanceof LeaseExpiredError || isClusterOutageError(error))) throw error;
+      await sleepBeforeOutageRetry(signal);
       continue;
     }
     try {

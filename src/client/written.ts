@@ -3,7 +3,7 @@ import { History } from '../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { CallLayer } from './layer.ts';
 
-export interface Written {
+export interface RevisionTimeAndUser {
   /** Undefined if only the user is known. */
   readonly time: Date | undefined;
   /** Empty without authentication, and for keys whose lease expired or was revoked by root. */
@@ -14,13 +14,13 @@ export interface Written {
 const revisionsMax = 100;
 
 /** By revision. Revisions that the member does not know are absent; with etcd, all are. */
-export async function writtenAt(
+export async function fetchRevisionTimesAndUsers(
   client: Pick<CallLayer, 'call'>,
   key: Uint8Array,
   revisions: readonly number[],
   options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
-): Promise<Map<number, Written>> {
-  const found = new Map<number, Written>();
+): Promise<Map<number, RevisionTimeAndUser>> {
+  const found = new Map<number, RevisionTimeAndUser>();
   try {
     for (let i = 0; i < revisions.length; i += revisionsMax) {
       const { written } = await client.call(History.written, { key, revisions: revisions.slice(i, i + revisionsMax) }, options);

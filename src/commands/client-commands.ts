@@ -1,108 +1,108 @@
 /** Every client command, in the order of the root's help. */
-import { auth } from './access/auth.ts';
-import { context } from './access/context.ts';
-import { role } from './access/role.ts';
-import { user } from './access/user.ts';
-import { backup } from './backup/backup.ts';
-import { cert } from './cert/cert.ts';
-import { alarm } from './cluster/alarm.ts';
-import { clusterWith } from './cluster/cluster.ts';
-import { defrag } from './cluster/defrag.ts';
-import { doctor } from './cluster/doctor.ts';
-import { downgrade } from './cluster/downgrade.ts';
-import { endpoint } from './cluster/endpoint.ts';
-import { member } from './cluster/member.ts';
-import { moveLeader } from './cluster/move-leader.ts';
-import { snapshot } from './cluster/snapshot.ts';
-import { top } from './cluster/top.ts';
-import { elect } from './concurrency/elect.ts';
-import { lock } from './concurrency/lock.ts';
-import { apply } from './data/apply.ts';
-import { copy, rename } from './data/copy.ts';
-import { diff } from './data/diff.ts';
-import { du } from './data/du.ts';
-import { edit } from './data/edit.ts';
-import { exportKeys } from './data/export.ts';
-import { find } from './data/find.ts';
-import { history } from './data/history.ts';
-import { importKeys } from './data/import.ts';
-import { rollback, undelete } from './data/rollback.ts';
-import { dev } from './dev/dev.ts';
-import { server, util } from './faces.ts';
-import { rootOf } from './frequent-commands.ts';
-import { compaction } from './kv/compaction.ts';
-import { del } from './kv/del.ts';
-import { get } from './kv/get.ts';
-import { put } from './kv/put.ts';
-import { txn } from './kv/txn.ts';
-import { wait } from './kv/wait.ts';
-import { watch } from './kv/watch.ts';
-import { lease } from './lease/lease.ts';
-import { check } from './tools/check.ts';
-import { complete, completion } from './tools/completion.ts';
-import { help, options } from './tools/help.ts';
-import { makeMirror } from './tools/make-mirror.ts';
-import { man } from './man-command.ts';
-import { shell } from './tools/shell.ts';
-import { tree } from './tools/tree-view.ts';
-import { version } from './tools/version.ts';
-import { gateway, grpcProxy } from './proxy/commands.ts';
-import { ui } from './ui/ui.ts';
-import { rescue } from './util/rescue.ts';
+import { authCommand } from './access/auth.ts';
+import { contextCommand } from './access/context.ts';
+import { roleCommand } from './access/role.ts';
+import { userCommand } from './access/user.ts';
+import { backupCommand } from './backup/backup.ts';
+import { certCommand } from './cert/cert.ts';
+import { alarmCommand } from './cluster/alarm.ts';
+import { createClusterCommand } from './cluster/cluster.ts';
+import { defragCommand } from './cluster/defrag.ts';
+import { doctorCommand } from './cluster/doctor.ts';
+import { downgradeCommand } from './cluster/downgrade.ts';
+import { endpointCommand } from './cluster/endpoint.ts';
+import { memberCommand } from './cluster/member.ts';
+import { moveLeaderCommand } from './cluster/move-leader.ts';
+import { snapshotCommand } from './cluster/snapshot.ts';
+import { topCommand } from './cluster/top.ts';
+import { electCommand } from './concurrency/elect.ts';
+import { lockCommand } from './concurrency/lock.ts';
+import { applyCommand } from './data/apply.ts';
+import { copyCommand, renameCommand } from './data/copy.ts';
+import { diffCommand } from './data/diff.ts';
+import { duCommand } from './data/du.ts';
+import { editCommand } from './data/edit.ts';
+import { exportCommand } from './data/export.ts';
+import { findKeysCommand } from './data/find.ts';
+import { historyCommand } from './data/history.ts';
+import { importCommand } from './data/import.ts';
+import { rollbackCommand, undeleteCommand } from './data/rollback.ts';
+import { devCommand } from './dev/dev.ts';
+import { serverCommand, utilCommand } from './faces.ts';
+import { createRootCommand } from './frequent-commands.ts';
+import { compactionCommand } from './kv/compaction.ts';
+import { delCommand } from './kv/del.ts';
+import { getCommand } from './kv/get.ts';
+import { putCommand } from './kv/put.ts';
+import { txnCommand } from './kv/txn.ts';
+import { waitCommand } from './kv/wait.ts';
+import { watchCommand } from './kv/watch.ts';
+import { leaseCommand } from './lease/lease.ts';
+import { checkCommand } from './tools/check.ts';
+import { completeWordCommand, completionCommand } from './tools/completion.ts';
+import { helpCommandSpec, optionsCommand } from './tools/help.ts';
+import { makeMirrorCommand } from './tools/make-mirror.ts';
+import { manCommand } from './man-command.ts';
+import { shellCommand } from './tools/shell.ts';
+import { treeCommand } from './tools/tree-view.ts';
+import { versionCommand } from './tools/version.ts';
+import { gatewayCommand, grpcProxyCommand } from './proxy/commands.ts';
+import { uiCommand } from './ui/ui.ts';
+import { rescueCommand } from './util/rescue.ts';
 
-export const root = rootOf([
-  apply,
-  compaction,
-  copy,
-  del,
-  diff,
-  du,
-  edit,
-  exportKeys,
-  find,
-  get,
-  history,
-  importKeys,
-  lease,
-  put,
-  rename,
-  rollback,
-  tree,
-  txn,
-  undelete,
-  wait,
-  watch,
-  alarm,
-  backup,
-  clusterWith(rescue),
-  defrag,
-  doctor,
-  downgrade,
-  endpoint,
-  member,
-  moveLeader,
-  snapshot,
-  top,
-  elect,
-  lock,
-  auth,
-  role,
-  user,
-  cert,
-  gateway,
-  grpcProxy,
-  check,
-  completion,
-  context,
-  help,
-  makeMirror,
-  man,
-  options,
-  shell,
-  ui,
-  version,
-  dev,
-  server,
-  util,
-  complete,
+export const clientRootCommand = createRootCommand([
+  applyCommand,
+  compactionCommand,
+  copyCommand,
+  delCommand,
+  diffCommand,
+  duCommand,
+  editCommand,
+  exportCommand,
+  findKeysCommand,
+  getCommand,
+  historyCommand,
+  importCommand,
+  leaseCommand,
+  putCommand,
+  renameCommand,
+  rollbackCommand,
+  treeCommand,
+  txnCommand,
+  undeleteCommand,
+  waitCommand,
+  watchCommand,
+  alarmCommand,
+  backupCommand,
+  createClusterCommand(rescueCommand),
+  defragCommand,
+  doctorCommand,
+  downgradeCommand,
+  endpointCommand,
+  memberCommand,
+  moveLeaderCommand,
+  snapshotCommand,
+  topCommand,
+  electCommand,
+  lockCommand,
+  authCommand,
+  roleCommand,
+  userCommand,
+  certCommand,
+  gatewayCommand,
+  grpcProxyCommand,
+  checkCommand,
+  completionCommand,
+  contextCommand,
+  helpCommandSpec,
+  makeMirrorCommand,
+  manCommand,
+  optionsCommand,
+  shellCommand,
+  uiCommand,
+  versionCommand,
+  devCommand,
+  serverCommand,
+  utilCommand,
+  completeWordCommand,
 ]);

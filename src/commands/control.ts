@@ -2,13 +2,13 @@
  * The entry point of the control and offline tools: selects the commands by the program's name, and
  * runs one command line.
  */
-import { runClient } from './cli/client.ts';
-import { runTree } from './cli/run.ts';
+import { runClientCommandLine } from './cli/client.ts';
+import { runCommandTree } from './cli/run.ts';
 import { withoutTsetcdOnly } from './cli/spec.ts';
-import { releaseText } from '../base/version.ts';
-import { stdin, stdout } from './process/output.ts';
-import { rawArguments, rawVariables } from './process/raw-arguments.ts';
-import { versionLines } from './tools/version.ts';
+import { versionBanner } from '../base/version.ts';
+import { stdin, writeStdout } from './process/output.ts';
+import { readRawArguments, readRawEnv } from './process/raw-arguments.ts';
+import { formatVersionOutput } from './tools/version.ts';
 
 /**
  * Runs one command line of `program` (the name it was called by) and ends the process with its exit
@@ -22,7 +22,7 @@ export async function runControl(program: string, args: readonly string[]): Prom
 
 /** Runs one command line. Resolves with the exit code. */
 export async function runProgram(program: string, argv: readonly string[], variables: NodeJS.ProcessEnv = process.env): Promise<number> {
-  const env = rawVariables(variables);
+  const env = readRawEnv(variables);
   if (program === 'etcdutl') return runUtil(program, argv, env);
   const own = program !== 'etcdctl';
   stdin.isText = own;
@@ -31,14 +31,14 @@ export async function runProgram(program: string, argv: readonly string[], varia
   if (own && argv[0] === '__complete' && argv[1] === 'util' && argv.length > 2)
     return runUtil(`${program} util`, ['__complete', ...argv.slice(2)], env);
   if (own && argv.length === 1 && /^(--version|-v|-V)$/.test(argv[0] ?? '')) {
-    stdout(`${versionLines(program)}Release: ${releaseText}\n`);
+    writeStdout(`${formatVersionOutput(program)}Release: ${versionBanner}\n`);
     return 0;
   }
-  const { root } = await import('./client-commands.ts');
-  return runClient(program, root, rawArguments(argv), env, (args) => runUtil(`${program} util`, args, env));
+  const { clientRootCommand } = await import('./client-commands.ts');
+  return runClientCommandLine(program, clientRootCommand, readRawArguments(argv), env, (args) => runUtil(`${program} util`, args, env));
 }
 
 async function runUtil(program: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
-  const { utilRoot, utilFlags } = await import('./util-commands.ts');
-  return runTree({ name: program, root: program === 'etcdutl' ? withoutTsetcdOnly(utilRoot) : utilRoot, globals: utilFlags, env }, argv);
+  const { etcdutlRootCommand, etcdutlGlobalFlags } = await import('./util-commands.ts');
+  return runCommandTree({ name: program, root: program === 'etcdutl' ? withoutTsetcdOnly(etcdutlRootCommand) : etcdutlRootCommand, globals: etcdutlGlobalFlags, env }, argv);
 }

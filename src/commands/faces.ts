@@ -2,10 +2,10 @@
  * Lists the server programs as commands, for help and completion. `bin/tsetcd` starts a member
  * before it loads any of this.
  */
-import { badArgs } from './process/exit.ts';
+import { badArgsError } from './process/exit.ts';
 import type { CommandSpec } from './cli/spec.ts';
 
-export const server: CommandSpec = {
+export const serverCommand: CommandSpec = {
   name: 'server',
   args: '[flags]',
   group: 'Other programs in this one',
@@ -25,19 +25,19 @@ export const server: CommandSpec = {
   ],
   rawArgs: true,
   async rawFlags() {
-    const { flagTable } = await import('../server/config/flag-table.ts');
-    return flagTable
+    const { serverFlagTable } = await import('../server/config/flag-table.ts');
+    return serverFlagTable
       .filter((f) => f.kind !== 'ignored')
       .map((f) => ({ value: f.kind === 'bool' ? `--${f.name}` : `--${f.name}=`, about: f.help.split('\n')[0] ?? '' }));
   },
   run: () => {
-    throw badArgs(
+    throw badArgsError(
       'a member is started by `tsetcd server [flags]`: the word is the first one and written out, and global flags are for clients',
     );
   },
 };
 
-export const util: CommandSpec = {
+export const utilCommand: CommandSpec = {
   name: 'util',
   args: '[command]',
   group: 'Other programs in this one',

@@ -2,15 +2,15 @@
  * The control tool with only the most frequent commands. V8 loads this bundle in half the time,
  * which matters for a `put`. `bin/load.cjs` chooses it by the first word of the command line.
  */
-import { runClient } from './cli/client.ts';
-import { frequentRoot } from './frequent-commands.ts';
+import { runClientCommandLine } from './cli/client.ts';
+import { frequentRootCommand } from './frequent-commands.ts';
 import { stdin } from './process/output.ts';
-import { rawArguments, rawVariables } from './process/raw-arguments.ts';
+import { readRawArguments, readRawEnv } from './process/raw-arguments.ts';
 
 /** Like `runProgram` in `control.ts`. */
 export function runProgram(program: string, argv: readonly string[], variables: NodeJS.ProcessEnv = process.env): Promise<number> {
   stdin.isText = program !== 'etcdctl';
-  return runClient(program, frequentRoot, rawArguments(argv), rawVariables(variables));
+  return runClientCommandLine(program, frequentRootCommand, readRawArguments(argv), readRawEnv(variables));
 }
 
 /** Like `runControl` in `control.ts`. */

@@ -2,10 +2,10 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isatty } from 'node:tty';
 import { CommandError, ExitCode } from './process/exit.ts';
-import { stdout } from './process/output.ts';
+import { writeStdout } from './process/output.ts';
 import type { CommandSpec } from './cli/spec.ts';
 
-export const man: CommandSpec = {
+export const manCommand: CommandSpec = {
   name: 'man',
   args: '[command...]',
   group: 'Utility commands',
@@ -21,19 +21,19 @@ export const man: CommandSpec = {
     { command: 'man --to /usr/local/share/man', about: 'all pages, for `man tsetcd`' },
   ],
   async run(inv) {
-    const { pages } = await import('./man.ts');
-    const all = pages();
+    const { renderManPages } = await import('./man.ts');
+    const all = renderManPages();
     const folder = inv.flags.string('to');
     if (folder !== '') {
       mkdirSync(join(folder, 'man1'), { recursive: true });
       for (const [name, text] of all) writeFileSync(join(folder, 'man1', name), text);
-      stdout(`${all.size} pages written\n`);
+      writeStdout(`${all.size} pages written\n`);
       return;
     }
     const text = all.get(`${['tsetcd', ...inv.args].join('-')}.1`);
     if (text === undefined) throw new CommandError(ExitCode.BadArgs, `no manual page of "${inv.args.join(' ')}"`);
     const { spawnSync } = process.getBuiltinModule('node:child_process');
     const shown = isatty(1) && spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;
-    if (!shown) stdout(text);
+    if (!shown) writeStdout(text);
   },
 };

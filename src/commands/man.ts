@@ -2,17 +2,17 @@
  * Creates a manual page for each command. Date and version are those of the release, so that pages
  * change only with their content.
  */
-import { featureGates, flagTable } from '../server/config/flag-table.ts';
-import { serverExamples } from '../server/config/usage.ts';
-import { variableOf } from './cli/environment.ts';
+import { featureGates, serverFlagTable } from '../server/config/flag-table.ts';
+import { serverHelpExamples } from '../server/config/usage.ts';
+import { envVariableForFlag } from './cli/environment.ts';
 import { allGlobalFlags } from './cli/globals.ts';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
-import { root } from './client-commands.ts';
-import { release } from '../base/version.ts';
-import { utilFlags, utilRoot } from './util-commands.ts';
+import { clientRootCommand } from './client-commands.ts';
+import { tsetcdVersion } from '../base/version.ts';
+import { etcdutlGlobalFlags, etcdutlRootCommand } from './util-commands.ts';
 
 /** Escapes text for roff. */
-function plain(text: string): string {
+function escapeRoff(text: string): string {
   return (
     text
       .replaceAll('\\', '\\e')
@@ -24,60 +24,60 @@ function plain(text: string): string {
 }
 
 /** Formats prose; words in backquotes become bold. */
-function prose(text: string): string {
-  return plain(text).replace(/`([^`]+)`/g, '\\fB$1\\fR');
+function formatProse(text: string): string {
+  return escapeRoff(text).replace(/`([^`]+)`/g, '\\fB$1\\fR');
 }
 
 function flagItem(flag: FlagSpec, variable: boolean): string {
-  const value = flag.type === 'bool' ? '' : `=\\fI${plain(flag.value ?? flag.type)}\\fR`;
+  const value = flag.type === 'bool' ? '' : `=\\fI${escapeRoff(flag.value ?? flag.type)}\\fR`;
   const short = flag.short === undefined ? '' : `\\fB\\-${flag.short}\\fR, `;
   const notes = [];
-  if (flag.default !== undefined && flag.default !== 'false') notes.push(`Default: ${plain(flag.default)}.`);
-  if (variable) notes.push(`Environment: ${plain(variableOf(flag.name))}.`);
-  return `.TP\n${short}\\fB\\-\\-${plain(flag.name)}\\fR${value}\n${prose(sentence(flag.usage))}${notes.map((n) => `\n${n}`).join('')}\n`;
+  if (flag.default !== undefined && flag.default !== 'false') notes.push(`Default: ${escapeRoff(flag.default)}.`);
+  if (variable) notes.push(`Environment: ${escapeRoff(envVariableForFlag(flag.name))}.`);
+  return `.TP\n${short}\\fB\\-\\-${escapeRoff(flag.name)}\\fR${value}\n${formatProse(sentence(flag.usage))}${notes.map((n) => `\n${n}`).join('')}\n`;
 }
 
 function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }
 
-interface Place {
+interface ManPageCommand {
   /** The command's name, such as `tsetcd lease grant`. */
   readonly words: readonly string[];
   readonly spec: CommandSpec;
   readonly parent: CommandSpec | undefined;
 }
 
-const pageOf = (words: readonly string[]): string => words.join('-');
+const manPageName = (words: readonly string[]): string => words.join('-');
 
-function page({ words, spec, parent }: Place, globals: readonly FlagSpec[], others: readonly string[]): string {
-  const name = pageOf(words);
+function renderManPage({ words, spec, parent }: ManPageCommand, globals: readonly FlagSpec[], others: readonly string[]): string {
+  const name = manPageName(words);
   const children = (spec.commands ?? []).filter((c) => c.hidden !== true);
   const synopsis = spec.commands === undefined ? `${spec.args ?? ''} [flags]`.trim() : '<command> [flags]';
   const out = [
-    `.TH "${plain(name.toUpperCase())}" "1" "" "tsetcd ${release}" "tsetcd manual"\n`,
-    `.SH NAME\n${plain(name)} \\- ${plain(spec.summary.replace(/\.$/, ''))}\n`,
-    `.SH SYNOPSIS\n\\fB${plain(words.join(' '))}\\fR ${plain(synopsis)}\n`,
-    `.SH DESCRIPTION\n${(spec.about ?? [sentence(spec.summary)]).map((p) => `${prose(p)}\n`).join('.PP\n')}`,
+    `.TH "${escapeRoff(name.toUpperCase())}" "1" "" "tsetcd ${tsetcdVersion}" "tsetcd manual"\n`,
+    `.SH NAME\n${escapeRoff(name)} \\- ${escapeRoff(spec.summary.replace(/\.$/, ''))}\n`,
+    `.SH SYNOPSIS\n\\fB${escapeRoff(words.join(' '))}\\fR ${escapeRoff(synopsis)}\n`,
+    `.SH DESCRIPTION\n${(spec.about ?? [sentence(spec.summary)]).map((p) => `${formatProse(p)}\n`).join('.PP\n')}`,
   ];
   if (children.length > 0)
-    out.push(`.SH COMMANDS\n${children.map((c) => `.TP\n\\fB${plain(c.name)}\\fR\n${prose(sentence(c.summary))}\n`).join('')}`);
+    out.push(`.SH COMMANDS\n${children.map((c) => `.TP\n\\fB${escapeRoff(c.name)}\\fR\n${formatProse(sentence(c.summary))}\n`).join('')}`);
   const flags = [...(spec.flags ?? []), ...(spec.persistentFlags ?? []), ...(parent?.persistentFlags ?? [])];
   if (flags.length > 0) out.push(`.SH OPTIONS\n${flags.map((f) => flagItem(f, (parent?.persistentFlags ?? []).includes(f))).join('')}`);
   if (words.length === 1 || (words.length === 2 && words[1] === 'util'))
     out.push(
-      `.SH GLOBAL OPTIONS\n${globals.map((f) => flagItem(f, globals === utilFlags || f.tsetcdOnly === true ? false : true)).join('')}`,
+      `.SH GLOBAL OPTIONS\n${globals.map((f) => flagItem(f, globals === etcdutlGlobalFlags || f.tsetcdOnly === true ? false : true)).join('')}`,
     );
   if (spec.examples !== undefined) {
     const program = words[0] ?? '';
     const examples = spec.examples.map(
-      (e) => `.PP\n${prose(sentence(e.about))}\n.PP\n.RS 4\n.nf\n${plain(`$ ${program} ${e.command}`)}\n.fi\n.RE\n`,
+      (e) => `.PP\n${formatProse(sentence(e.about))}\n.PP\n.RS 4\n.nf\n${escapeRoff(`$ ${program} ${e.command}`)}\n.fi\n.RE\n`,
     );
     out.push(`.SH EXAMPLES\n${examples.join('').replace(/^\.PP\n/, '')}`);
   }
   if (words.length === 1) out.push(exitStatus);
   const see = others.filter((o) => o !== name);
-  if (see.length > 0) out.push(`.SH SEE ALSO\n${see.map((o) => `\\fB${plain(o)}\\fR(1)`).join(',\n')}\n`);
+  if (see.length > 0) out.push(`.SH SEE ALSO\n${see.map((o) => `\\fB${escapeRoff(o)}\\fR(1)`).join(',\n')}\n`);
   return out.join('');
 }
 
@@ -108,33 +108,33 @@ Wrong arguments.
 /** The member's flags come from their own table, by etcd's sections. */
 function serverPage(): string {
   const out = [
-    `.TH "TSETCD\\-SERVER" "1" "" "tsetcd ${release}" "tsetcd manual"\n`,
+    `.TH "TSETCD\\-SERVER" "1" "" "tsetcd ${tsetcdVersion}" "tsetcd manual"\n`,
     '.SH NAME\ntsetcd\\-server \\- Run a member\n',
     '.SH SYNOPSIS\n\\fBtsetcd server\\fR [flags]\n.br\n\\fBtsetcd server \\-\\-check\\-config\\fR [flags]\n',
-    `.SH DESCRIPTION\n${serverAbout.map((p) => `${prose(p)}\n`).join('.PP\n')}`,
+    `.SH DESCRIPTION\n${serverAbout.map((p) => `${formatProse(p)}\n`).join('.PP\n')}`,
   ];
   let section = '';
-  for (const flag of flagTable) {
+  for (const flag of serverFlagTable) {
     if (flag.kind === 'ignored') continue;
     if (flag.section !== section) {
       section = flag.section;
-      out.push(`.SH ${plain(section.toUpperCase())}\n`);
+      out.push(`.SH ${escapeRoff(section.toUpperCase())}\n`);
     }
-    const value = flag.kind === 'bool' ? '' : `=\\fI${plain(flag.kind)}\\fR`;
+    const value = flag.kind === 'bool' ? '' : `=\\fI${escapeRoff(flag.kind)}\\fR`;
     const shown = flag.name === 'data-dir' ? '${name}.etcd' : flag.value;
     const notes = [
-      ...(shown === '' || shown === 'false' ? [] : [`Default: ${plain(shown)}.`]),
-      ...(flag.section === 'Meta' ? [] : [`Environment: ${plain(serverVariable(flag.name))}.`]),
-      ...(flag.key === undefined ? [] : [`Key: ${plain(flag.key)}.`]),
-      ...(flag.reason === undefined ? [] : [`Refused when set: ${prose(sentence(flag.reason))}`]),
+      ...(shown === '' || shown === 'false' ? [] : [`Default: ${escapeRoff(shown)}.`]),
+      ...(flag.section === 'Meta' ? [] : [`Environment: ${escapeRoff(serverVariable(flag.name))}.`]),
+      ...(flag.key === undefined ? [] : [`Key: ${escapeRoff(flag.key)}.`]),
+      ...(flag.reason === undefined ? [] : [`Refused when set: ${formatProse(sentence(flag.reason))}`]),
     ];
-    out.push(`.TP\n\\fB\\-\\-${plain(flag.name)}\\fR${value}\n${prose(sentence(flag.help))}${notes.map((n) => `\n${n}`).join('')}\n`);
+    out.push(`.TP\n\\fB\\-\\-${escapeRoff(flag.name)}\\fR${value}\n${formatProse(sentence(flag.help))}${notes.map((n) => `\n${n}`).join('')}\n`);
     if (flag.kind === 'gates')
-      for (const g of featureGates) out.push(`.br\n${plain(`${g.name}=true|false (${g.stage}, default ${g.value})`)}\n`);
+      for (const g of featureGates) out.push(`.br\n${escapeRoff(`${g.name}=true|false (${g.stage}, default ${g.value})`)}\n`);
   }
   out.push(
     `.SH EXAMPLES\n${memberExamples
-      .map(([about, command]) => `.PP\n${prose(about)}\n.PP\n.RS 4\n.nf\n${plain(`$ ${command}`)}\n.fi\n.RE\n`)
+      .map(([about, command]) => `.PP\n${formatProse(about)}\n.PP\n.RS 4\n.nf\n${escapeRoff(`$ ${command}`)}\n.fi\n.RE\n`)
       .join('')
       .replace(/^\.PP\n/, '')}`,
     '.SH SIGNALS\nSIGTERM and SIGINT stop the member in order, and so does the end of the terminal that it was started on (not after nohup). SIGUSR2 turns debug lines on and off.\n',
@@ -151,21 +151,21 @@ const serverAbout = [
 ];
 
 const memberExamples = [
-  ...serverExamples.map(([about, flags]) => [about, `tsetcd server ${flags}`.trimEnd()] as const),
+  ...serverHelpExamples.map(([about, flags]) => [about, `tsetcd server ${flags}`.trimEnd()] as const),
   ['Shows what a configuration file amounts to, and starts nothing.', 'tsetcd server --config-file=etcd.conf.yml --check-config'],
 ] as const;
 
 /** All pages by file name. */
-export function pages(): Map<string, string> {
+export function renderManPages(): Map<string, string> {
   const out = new Map<string, string>();
-  const walk = (place: Place, globals: readonly FlagSpec[]): void => {
+  const walk = (place: ManPageCommand, globals: readonly FlagSpec[]): void => {
     const { words, spec, parent } = place;
-    const siblings = (parent?.commands ?? []).filter((c) => c.hidden !== true).map((c) => pageOf([...words.slice(0, -1), c.name]));
+    const siblings = (parent?.commands ?? []).filter((c) => c.hidden !== true).map((c) => manPageName([...words.slice(0, -1), c.name]));
     const children = (spec.commands ?? []).filter((c) => c.hidden !== true);
-    const below = children.map((c) => pageOf([...words, c.name]));
-    const up = words.length > 1 ? [pageOf(words.slice(0, -1))] : [];
+    const below = children.map((c) => manPageName([...words, c.name]));
+    const up = words.length > 1 ? [manPageName(words.slice(0, -1))] : [];
     const near = words.length > 2 ? siblings : [];
-    out.set(`${pageOf(words)}.1`, page(place, globals, [...up, ...below, ...near]));
+    out.set(`${manPageName(words)}.1`, renderManPage(place, globals, [...up, ...below, ...near]));
     for (const c of children) walk({ words: [...words, c.name], spec: c, parent: spec }, globals);
   };
   const about = {
@@ -174,8 +174,8 @@ export function pages(): Map<string, string> {
       'Commands may be abbreviated as long as they stay unambiguous. Global options may stand anywhere, and each has an environment variable; an option and its variable together are refused.',
     ],
   };
-  walk({ words: ['tsetcd'], spec: { ...root, ...about }, parent: undefined }, allGlobalFlags);
+  walk({ words: ['tsetcd'], spec: { ...clientRootCommand, ...about }, parent: undefined }, allGlobalFlags);
   out.set('tsetcd-server.1', serverPage());
-  walk({ words: ['tsetcd', 'util'], spec: { ...utilRoot, name: 'util' }, parent: undefined }, utilFlags);
+  walk({ words: ['tsetcd', 'util'], spec: { ...etcdutlRootCommand, name: 'util' }, parent: undefined }, etcdutlGlobalFlags);
   return out;
 }

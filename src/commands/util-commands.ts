@@ -1,14 +1,14 @@
 /** The offline tool's commands and flags. */
 import { resolve, sep } from 'node:path';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
-import { complete, completion } from './tools/completion.ts';
-import { help } from './tools/help.ts';
-import { version } from './tools/version.ts';
-import { stderr, stdout } from './process/output.ts';
-import { checkFormat, printFinding, runTool, skipCorrupt } from './util/run-tool.ts';
-import { utilSnapshot } from './util/snapshot.ts';
+import { completeWordCommand, completionCommand } from './tools/completion.ts';
+import { helpCommandSpec } from './tools/help.ts';
+import { versionCommand } from './tools/version.ts';
+import { writeStderr, writeStdout } from './process/output.ts';
+import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './util/run-tool.ts';
+import { etcdutlSnapshotCommand } from './util/snapshot.ts';
 
-export const utilFlags: readonly FlagSpec[] = [
+export const etcdutlGlobalFlags: readonly FlagSpec[] = [
   { name: 'timeout', type: 'duration', default: '10s', usage: 'wait so long for a data directory that is in use; 0 for ever' },
   {
     name: 'write-out',
@@ -48,7 +48,7 @@ const defrag: CommandSpec = {
   flags: [dataDir],
   required: ['data-dir'],
   async run(inv) {
-    await runTool(inv, (offline, tool) => offline.defragDataDir(tool, inv.flags.string('data-dir')));
+    await runOfflineTool(inv, (offline, tool) => offline.defragDataDir(tool, inv.flags.string('data-dir')));
   },
 };
 
@@ -61,13 +61,13 @@ const hashkv: CommandSpec = {
     { command: 'util hashkv backup.db', about: 'of a snapshot file' },
     { command: 'util hashkv default.etcd/member/snap/db --rev=1000', about: 'of a data directory, up to revision 1000' },
   ],
-  flags: [{ name: 'rev', type: 'int', usage: 'hash up to this revision; 0 for the latest' }, skipCorrupt],
+  flags: [{ name: 'rev', type: 'int', usage: 'hash up to this revision; 0 for the latest' }, skipCorruptFlag],
   argCount: 1,
   complete: ['files'],
   async run(inv) {
-    checkFormat(inv);
-    const h = await runTool(inv, (offline, tool) => offline.hashKv(tool, inv.args[0] ?? '', inv.flags.int('rev')));
-    await printFinding(inv, {
+    checkToolOutputFormat(inv);
+    const h = await runOfflineTool(inv, (offline, tool) => offline.computeOfflineHashKv(tool, inv.args[0] ?? '', inv.flags.int('rev')));
+    await printOfflineToolResult(inv, {
       simple: [String(h.hash), String(h.hashRevision), String(h.compactRevision)],
       json: { hash: h.hash, hashRevision: h.hashRevision, compactRevision: h.compactRevision },
       fields: [
@@ -96,8 +96,8 @@ const migrate: CommandSpec = {
   ],
   required: ['data-dir', 'target-version'],
   async run(inv) {
-    await runTool(inv, (offline, tool) =>
-      offline.migrateStorage(tool, {
+    await runOfflineTool(inv, (offline, tool) =>
+      offline.migrateStorageVersion(tool, {
         dataDir: inv.flags.string('data-dir'),
         target: offline.parseTargetVersion(inv.flags.string('target-version')),
         force: inv.flags.bool('force'),
@@ -112,7 +112,7 @@ const wholeCluster: FlagSpec = {
   usage: 'every member of a cluster older than 3.6 is stopped and moved, not this one alone',
 };
 
-function mover(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, about: string): CommandSpec {
+function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, about: string): CommandSpec {
   return {
     name,
     args: '',
@@ -125,7 +125,7 @@ function mover(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, a
     ],
     flags: [
       dataDir,
-      skipCorrupt,
+      skipCorruptFlag,
       { name: 'to', type: 'string', value: 'DIR', usage: 'the new data directory, empty or absent', complete: 'files' },
       { name: 'to-wal-dir', type: 'string', value: 'DIR', usage: 'its WAL directory; inside it when not given', complete: 'files' },
       walDir,
@@ -134,7 +134,7 @@ function mover(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, a
     required: ['data-dir', 'to'],
     async run(inv) {
       const { flags } = inv;
-      const moved = await runTool(inv, (offline, tool) =>
+      const moved = await runOfflineTool(inv, (offline, tool) =>
         (name === 'migrate-from-etcd' ? offline.migrateFromEtcd : offline.migrateToEtcd)(tool, {
           dataDir: flags.string('data-dir'),
           walDir: flags.string('wal-dir'),
@@ -144,39 +144,39 @@ function mover(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, a
         }),
       );
       const hex = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
-      stdout(
+      writeStdout(
         `Member ${hex(moved.memberId)} of cluster ${hex(moved.clusterId)} moved to ${flags.string('to')} at revision ${moved.revision}\n`,
       );
       // With DIR=/data/, as a shell completes it, "$DIR.new" is such a place.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
-        stderr(
+        writeStderr(
           `${flags.string('to')} lies inside the old data directory: move it elsewhere before you start the member, or it is removed with the old one\n`,
         );
     },
   };
 }
 
-export const utilRoot: CommandSpec = {
+export const etcdutlRootCommand: CommandSpec = {
   name: '',
   summary: 'Work on data directories and snapshot files, without a server.',
   commands: [
-    completion,
+    completionCommand,
     defrag,
     hashkv,
-    help,
+    helpCommandSpec,
     migrate,
-    mover(
+    migrationCommand(
       'migrate-from-etcd',
       'Take over the data directory of an etcd',
       'Makes a data directory of this program from that of an etcd member: same ids, revision, leases and users.',
     ),
-    mover(
+    migrationCommand(
       'migrate-to-etcd',
       'Make a data directory for an etcd',
       'The way back: makes a data directory that a real etcd 3.7 can start from. For etcd 3.6, `util migrate --target-version=3.6` on the new directory follows.',
     ),
-    utilSnapshot,
-    version,
-    complete,
+    etcdutlSnapshotCommand,
+    versionCommand,
+    completeWordCommand,
   ],
 };

@@ -2,7 +2,7 @@
 import type { Client } from '../client/client.ts';
 import type { ClientOptions } from '../client/options.ts';
 
-export interface Login {
+export interface LoginCredentials {
   readonly name: string;
   readonly password: string;
 }
@@ -11,7 +11,7 @@ export interface Login {
  * The client options of a logged-in user. All clients of the user share the token, and log in again
  * when the cluster refuses it.
  */
-export function credentialsOf({ name, password }: Login, token: string): Pick<ClientOptions, 'username' | 'password' | 'tokens'> {
+export function loginClientOptions({ name, password }: LoginCredentials, token: string): Pick<ClientOptions, 'username' | 'password' | 'tokens'> {
   let latest = token;
   return { username: name, password, tokens: { load: () => latest, save: (fresh) => void (latest = fresh) } };
 }
@@ -42,10 +42,10 @@ export interface ClusterAccess {
 }
 
 /** The name under which the cluster knows a visitor; empty if it knows none. */
-export const userOf = ({ user, certified }: ClusterAccess): string => user || (certified ?? '');
+export const effectiveUserName = ({ user, certified }: ClusterAccess): string => user || (certified ?? '');
 
 /**
  * Longest wait for an answer of the cluster, ms. Slow operations such as a defragmentation get
  * more.
  */
-export const callMs = 5_000;
+export const clusterCallTimeoutMs = 5_000;

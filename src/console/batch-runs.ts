@@ -6,20 +6,20 @@
  * A connection can die without a word, and then its page is gone while its change goes on. So every
  * page of the same user hears of the change, and can stop it.
  */
-import { compareBytes, isOpenEnd, keyAfter } from '../base/bytes.ts';
+import { compareBytes, isUnboundedRangeEnd, keyAfter } from '../base/bytes.ts';
 import type { Clock } from '../base/clock.ts';
-import { BadQuestion, rootOf, type WireRange } from './bytes.ts';
-import { InterruptedChanges } from './interrupted.ts';
-import type { BatchLine, JsonBytes, RunningBatch } from './protocol.ts';
+import { BadRequest, toAccessRange, type WireRange } from './bytes.ts';
+import { InterruptedBatchStore } from './interrupted.ts';
+import type { BatchProgressMessage, JsonBytes, RunningBatch } from './protocol.ts';
 
 /** A page that has taken no line for this long, ms, is gone. */
-const pageMs = 30_000;
+const pageStallTimeoutMs = 30_000;
 /** Undos that are remembered, to refuse changes that were planned before them. */
 const undosMax = 20;
 /** A plan waits this long for changes of its keys to end, ms. */
 const planMs = 2_000;
 
-export interface RunOptions {
+export interface BatchRunOptions {
   /** Chosen by the page. A page that has lost a change asks again under the same id. */
   readonly id: string;
   readonly user: string;
@@ -35,13 +35,13 @@ export interface RunOptions {
   /** Aborted when the page has disconnected. */
   readonly page: AbortSignal;
   readonly clock: Clock;
-  readonly send: (line: BatchLine) => Promise<void>;
+  readonly send: (line: BatchProgressMessage) => Promise<void>;
 }
 
-export const isUndo = ({ what }: Pick<RunOptions, 'what'>): boolean => what === 'restore' || what === 'back';
+export const isUndoBatch = ({ what }: Pick<BatchRunOptions, 'what'>): boolean => what === 'restore' || what === 'back';
 
-export class BatchRuns {
-  readonly interrupted = new InterruptedChanges(() => this.#tell());
+export class BatchRunScheduler {
+  readonly interrupted = new InterruptedBatchStore(() => this.#notifyListeners());
   readonly #runs = new Set<BatchRun>();
   readonly #listeners = new Set<() => void>();
   /** The newest undos that have ended. */
@@ -50,38 +50,38 @@ export class BatchRuns {
   /**
    * Adds a change. It stops an earlier one that its page has lost, or that it undoes.
    * @param work  begins when all earlier changes of the same keys have ended
-   * @throws BadQuestion if an undo has brought back some of the keys since the change was planned:
+   * @throws BadRequest if an undo has brought back some of the keys since the change was planned:
    * these would stay, and the others would not
    */
-  async run(options: RunOptions, work: (run: BatchRun) => Promise<void>): Promise<void> {
+  async run(options: BatchRunOptions, work: (run: BatchRun) => Promise<void>): Promise<void> {
     const run = new BatchRun(options);
     const replaced = [...this.#runs].filter((one) => replaces(options, one.options));
     const earlier = [...this.#runs].filter((one) => replaced.includes(one) || overlap(one.options.ranges, options.ranges));
     for (const one of replaced) one.stop();
     this.#runs.add(run);
-    this.#tell();
+    this.#notifyListeners();
     try {
       if (earlier.some((one) => !one.signal.aborted)) await run.tell({ done: 0, lost: 0, lostKeys: [], waits: true });
       await Promise.race([Promise.all(earlier.map(({ ended }) => ended)), run.stopped]);
       const isOutdated = this.#undos.some((undo) => undo.written > options.revision && overlap(undo.options.ranges, options.ranges));
-      if (isOutdated && !isUndo(options))
-        throw new BadQuestion(
+      if (isOutdated && !isUndoBatch(options))
+        throw new BadRequest(
           'Keys were brought back after you had been asked: nothing was changed. Close this and look again.',
           'outdated',
         );
       await work(run);
     } finally {
       this.#runs.delete(run);
-      if (isUndo(options)) this.#undos = [...this.#undos, run].slice(-undosMax);
+      if (isUndoBatch(options)) this.#undos = [...this.#undos, run].slice(-undosMax);
       run.end();
-      this.#tell();
+      this.#notifyListeners();
     }
   }
 
   /**
    * Resolves when no change of these keys is under way. A plan that was made in the midst of one would
    * list only some of the keys that its user means.
-   * @throws BadQuestion if that takes too long
+   * @throws BadRequest if that takes too long
    */
   async rest(ranges: readonly WireRange[], clock: Clock): Promise<void> {
     const running = [...this.#runs].filter(({ options }) => overlap(options.ranges, ranges));
@@ -93,7 +93,7 @@ export class BatchRuns {
         resolve(true);
       });
     });
-    if (!isOver) throw new BadQuestion('These keys are being changed, perhaps by another page. Stop that, or try again when it has ended.');
+    if (!isOver) throw new BadRequest('These keys are being changed, perhaps by another page. Stop that, or try again when it has ended.');
   }
 
   /** Notes the revision at which a change is planned. Undos of later revisions were in another store. */
@@ -108,7 +108,7 @@ export class BatchRuns {
       .map(({ options: { id, what, ranges }, done }) => ({
         id,
         what,
-        key: ranges[0] === undefined ? '' : rootOf(ranges[0]).start,
+        key: ranges[0] === undefined ? '' : toAccessRange(ranges[0]).start,
         ranges: ranges.length,
         done,
       }));
@@ -117,7 +117,7 @@ export class BatchRuns {
   /** The changes that are lost when the console ends: those under way, and interrupted ones. */
   get unfinished(): readonly { readonly keys: readonly JsonBytes[]; readonly revision: number }[] {
     return [
-      ...[...this.#runs].map(({ options: { ranges, revision } }) => ({ keys: ranges.map((range) => rootOf(range).start), revision })),
+      ...[...this.#runs].map(({ options: { ranges, revision } }) => ({ keys: ranges.map((range) => toAccessRange(range).start), revision })),
       ...this.interrupted.all
         .filter(({ settled }) => !settled)
         .map(({ batch, revision }) => ({
@@ -140,13 +140,13 @@ export class BatchRuns {
     return () => void this.#listeners.delete(listener);
   }
 
-  #tell(): void {
+  #notifyListeners(): void {
     for (const listener of this.#listeners) listener();
   }
 }
 
 export class BatchRun {
-  readonly options: RunOptions;
+  readonly options: BatchRunOptions;
   readonly ended: Promise<void>;
   /** Resolves when the change is to stop. */
   readonly stopped: Promise<void>;
@@ -165,7 +165,7 @@ export class BatchRun {
   readonly #stop = new AbortController();
   #end: () => void = () => undefined;
 
-  constructor(options: RunOptions) {
+  constructor(options: BatchRunOptions) {
     this.options = options;
     this.ended = new Promise((resolve) => (this.#end = resolve));
     const { signal } = this.#stop;
@@ -182,12 +182,12 @@ export class BatchRun {
   readonly stop = (): void => this.#stop.abort();
 
   /** Sends a line to the page, and stops if the page takes none any more. */
-  async tell(line: BatchLine): Promise<void> {
+  async tell(line: BatchProgressMessage): Promise<void> {
     this.done = line.done;
     this.lostKeys.push(...line.lostKeys);
     const { page, clock, send } = this.options;
     if (page.aborted) return;
-    const timer = clock.after(pageMs, this.stop);
+    const timer = clock.after(pageStallTimeoutMs, this.stop);
     // The page may go at any moment, which also aborts this change.
     const sent = send(line).then(
       () => (this.isHeard = line.end === true),
@@ -203,20 +203,20 @@ export class BatchRun {
 
   /** The error of a change that was stopped while its page is there. */
   get refusal(): Error {
-    return new BadQuestion('This was stopped in another tab, or its keys are being brought back.');
+    return new BadRequest('This was stopped in another tab, or its keys are being brought back.');
   }
 }
 
-function replaces(next: RunOptions, before: RunOptions): boolean {
+function replaces(next: BatchRunOptions, before: BatchRunOptions): boolean {
   if (next.user !== before.user) return false;
-  return next.id === before.id || (next.plan === before.plan && isUndo(next) && !isUndo(before));
+  return next.id === before.id || (next.plan === before.plan && isUndoBatch(next) && !isUndoBatch(before));
 }
 
 const endOf = ({ key, rangeEnd }: WireRange): Uint8Array => (rangeEnd.length === 0 ? keyAfter(key) : rangeEnd);
 
 /** Whether two sorted lists of ranges have a key in common. */
 function overlap(some: readonly WireRange[], others: readonly WireRange[]): boolean {
-  const isBefore = (a: WireRange, b: WireRange): boolean => !isOpenEnd(endOf(a)) && compareBytes(endOf(a), b.key) <= 0;
+  const isBefore = (a: WireRange, b: WireRange): boolean => !isUnboundedRangeEnd(endOf(a)) && compareBytes(endOf(a), b.key) <= 0;
   for (let i = 0, k = 0; ;) {
     const [a, b] = [some[i], others[k]];
     if (a === undefined || b === undefined) return false;

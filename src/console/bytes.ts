@@ -1,36 +1,36 @@
 /** Converts bytes, ranges and ids between the forms of the wire and of the page. */
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { asBuffer, compareBytes, emptyBytes, isOpenEnd, keyAfter, utf8, utf8Text } from '../base/bytes.ts';
-import type { Failure, JsonBytes, Pair, PairHead, Root } from './protocol.ts';
+import { asBuffer, compareBytes, emptyBytes, isUnboundedRangeEnd, keyAfter, utf8Bytes, utf8Text } from '../base/bytes.ts';
+import type { ConsoleErrorResponse, JsonBytes, JsonKeyValue, KeyMetadata, AccessRange } from './protocol.ts';
 
 /** The error for a question that makes no sense. */
-export class BadQuestion extends Error {
-  readonly reason: Failure['reason'];
+export class BadRequest extends Error {
+  readonly reason: ConsoleErrorResponse['reason'];
 
-  constructor(message: string, reason?: Failure['reason']) {
+  constructor(message: string, reason?: ConsoleErrorResponse['reason']) {
     super(message);
     this.reason = reason;
   }
 }
 
-export function jsonBytes(b: Uint8Array): JsonBytes {
+export function toJsonBytes(b: Uint8Array): JsonBytes {
   return isUtf8(b) ? utf8Text(b) : { base64: asBuffer(b).toString('base64') };
 }
 
-/** @throws BadQuestion */
-export function bytesOf(value: unknown, what: string): Uint8Array {
-  if (typeof value === 'string') return utf8(value);
+/** @throws BadRequest */
+export function parseJsonBytes(value: unknown, what: string): Uint8Array {
+  if (typeof value === 'string') return utf8Bytes(value);
   if (typeof value === 'object' && value !== null && 'base64' in value && typeof value.base64 === 'string')
     return Buffer.from(value.base64, 'base64');
-  throw new BadQuestion(`${what} is missing`);
+  throw new BadRequest(`${what} is missing`);
 }
 
-export const hexOf = (id: bigint): string => id.toString(16);
+export const idToHex = (id: bigint): string => id.toString(16);
 
-/** @throws BadQuestion */
-export function idOf(text: unknown, what: string): bigint {
-  if (typeof text !== 'string' || !/^[0-9a-f]{1,16}$/i.test(text)) throw new BadQuestion(`${what} is no hexadecimal id`);
+/** @throws BadRequest */
+export function parseHexIdField(text: unknown, what: string): bigint {
+  if (typeof text !== 'string' || !/^[0-9a-f]{1,16}$/i.test(text)) throw new BadRequest(`${what} is no hexadecimal id`);
   return BigInt(`0x${text}`);
 }
 
@@ -45,20 +45,20 @@ export interface WireRange {
 
 const noEnd = new Uint8Array(1);
 
-/** @throws BadQuestion */
-export function rangeOf(value: unknown): WireRange {
-  if (typeof value !== 'object' || value === null) throw new BadQuestion('a range is missing');
-  const { start, end, single } = value as Partial<Root>;
-  const key = bytesOf(start, 'the start of a range');
+/** @throws BadRequest */
+export function parseWireRange(value: unknown): WireRange {
+  if (typeof value !== 'object' || value === null) throw new BadRequest('a range is missing');
+  const { start, end, single } = value as Partial<AccessRange>;
+  const key = parseJsonBytes(start, 'the start of a range');
   if (single === true) return { key, rangeEnd: emptyBytes };
   // gRPC does not accept an empty key. The first possible key is a zero byte.
-  return { key: key.length === 0 ? noEnd : key, rangeEnd: end === undefined ? noEnd : bytesOf(end, 'the end of a range') };
+  return { key: key.length === 0 ? noEnd : key, rangeEnd: end === undefined ? noEnd : parseJsonBytes(end, 'the end of a range') };
 }
 
-export function rootOf({ key, rangeEnd }: WireRange): Root {
-  const start = jsonBytes(key.length === 1 && key[0] === 0 ? emptyBytes : key);
+export function toAccessRange({ key, rangeEnd }: WireRange): AccessRange {
+  const start = toJsonBytes(key.length === 1 && key[0] === 0 ? emptyBytes : key);
   if (rangeEnd.length === 0) return { start, single: true };
-  return isOpenEnd(rangeEnd) ? { start } : { start, end: jsonBytes(rangeEnd) };
+  return isUnboundedRangeEnd(rangeEnd) ? { start } : { start, end: toJsonBytes(rangeEnd) };
 }
 
 /** Returns the end of a range, even for a single key. */
@@ -68,28 +68,28 @@ const endOf = ({ key, rangeEnd }: WireRange): Uint8Array => (rangeEnd.length ===
  * Returns the same keys as sorted ranges that do not overlap. Users select a folder and a key in
  * it, and roles may allow the same keys twice.
  */
-export function disjoint(given: readonly WireRange[]): readonly WireRange[] {
+export function mergeOverlappingRanges(given: readonly WireRange[]): readonly WireRange[] {
   const ranges: WireRange[] = [];
   for (const range of [...given].sort((a, b) => compareBytes(a.key, b.key))) {
     const before = ranges.at(-1);
     const end = before === undefined ? emptyBytes : endOf(before);
-    if (before !== undefined && isOpenEnd(end)) break;
+    if (before !== undefined && isUnboundedRangeEnd(end)) break;
     if (before === undefined || compareBytes(range.key, end) >= 0) ranges.push(range);
-    else if (isOpenEnd(endOf(range)) || compareBytes(endOf(range), end) > 0) ranges.push({ key: end, rangeEnd: endOf(range) });
+    else if (isUnboundedRangeEnd(endOf(range)) || compareBytes(endOf(range), end) > 0) ranges.push({ key: end, rangeEnd: endOf(range) });
   }
   return ranges;
 }
 
-export function headOf(kv: KeyValue): PairHead {
+export function toKeyMetadata(kv: KeyValue): KeyMetadata {
   return {
-    key: jsonBytes(kv.key),
+    key: toJsonBytes(kv.key),
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
-    lease: kv.lease === 0n ? '' : hexOf(kv.lease),
+    lease: kv.lease === 0n ? '' : idToHex(kv.lease),
   };
 }
 
-export function pairOf(kv: KeyValue): Pair {
-  return { ...headOf(kv), value: jsonBytes(kv.value), size: kv.value.length };
+export function toJsonKeyValue(kv: KeyValue): JsonKeyValue {
+  return { ...toKeyMetadata(kv), value: toJsonBytes(kv.value), size: kv.value.length };
 }

@@ -14,49 +14,49 @@ import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import { utf8Text } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
-import { reasonOf, WatchCanceledError } from '../client/errors.ts';
-import { type HttpHandler, type HttpRequest, type HttpResponse, readBody, type UpgradeHandler } from '../wire/http.ts';
+import { etcdErrorName, WatchCanceledError } from '../client/errors.ts';
+import { type HttpHandler, type HttpRequest, type HttpResponse, readRequestBody, type UpgradeHandler } from '../wire/http.ts';
 import { acceptWebSocket, refuseUpgrade } from '../wire/websocket.ts';
-import type { ClusterAccess, Login } from './access.ts';
-import { BadQuestion } from './bytes.ts';
-import { Downloads } from './downloads.ts';
-import { hostName, isForwarded, roomIn } from './http.ts';
-import { Logins } from './logins.ts';
-import { BatchRuns } from './batch-runs.ts';
-import { carryOut, forget, interrupted, plan, stop } from './methods/batch.ts';
-import { administer } from './methods/administer.ts';
-import { cluster } from './methods/cluster.ts';
-import { feed } from './methods/feed.ts';
-import { figures } from './methods/figures.ts';
-import { counts, folder } from './methods/folders.ts';
-import { history } from './methods/history.ts';
-import { key, left, save } from './methods/keys.ts';
-import { leases, locks } from './methods/leases.ts';
-import { operate } from './methods/operations.ts';
-import type { Question } from './methods/question.ts';
-import { search } from './methods/search.ts';
-import { may, users, visitorOf } from './methods/users.ts';
-import { render, types } from './methods/values.ts';
+import type { ClusterAccess, LoginCredentials } from './access.ts';
+import { BadRequest } from './bytes.ts';
+import { DownloadTickets } from './downloads.ts';
+import { parseHostHeader, isForwardedByProxy, waitForResponseDrain } from './http.ts';
+import { LoginVerifier } from './logins.ts';
+import { BatchRunScheduler } from './batch-runs.ts';
+import { handleApplyBatch, handleForgetBatch, handleListInterrupted, handlePlanBatch, handleStopBatch } from './methods/batch.ts';
+import { handleAuthChange } from './methods/administer.ts';
+import { handleClusterState } from './methods/cluster.ts';
+import { handleChangeFeed } from './methods/feed.ts';
+import { handleMetrics } from './methods/figures.ts';
+import { handleCountKeys, handleListPrefix } from './methods/folders.ts';
+import { handleKeyHistory } from './methods/history.ts';
+import { handleGetKey, handleLeaseTtl, handleSaveKey } from './methods/keys.ts';
+import { handleListLeases, handleListLocks } from './methods/leases.ts';
+import { handleAdminOperation } from './methods/operations.ts';
+import type { ConsoleRequest } from './methods/question.ts';
+import { handleSearch } from './methods/search.ts';
+import { handleCheckPermission, handleListUsers, resolveUserPermissions } from './methods/users.ts';
+import { handleDecodeValue, handleListProtoTypes } from './methods/values.ts';
 import {
-  type Answer,
-  bound,
-  clusterHeader,
-  type Failure,
-  type MethodName,
-  notKnown,
-  questionMax,
-  tokenHeader,
-  writing,
+  type ConsoleResponse,
+  clusterBoundMethods,
+  clusterIdentityHeader,
+  type ConsoleErrorResponse,
+  type ConsoleMethodName,
+  unknownOutcomeSuffix,
+  consoleRequestBytesMax,
+  sessionTokenHeader,
+  mutatingMethods,
 } from './protocol.ts';
-import { isOtherCluster, OtherCluster, reachedCluster } from './reached-cluster.ts';
-import { Sessions } from './sessions.ts';
+import { isConnectedToOtherCluster, ClusterMismatchError, fetchConnectedClusterId } from './reached-cluster.ts';
+import { ConsoleSessionStore } from './sessions.ts';
 
 /** Concurrent logins. Each costs the cluster a slow hash. */
 const loginsMax = 4;
 /** Keys and folders of a change that the log names. */
 const namedMax = 10;
 /** An invitation is valid for this long, ms. */
-const onceMs = 60_000;
+const invitationTtlMs = 60_000;
 
 export interface ConsoleOptions {
   /** The page, including its scripts and its style. */
@@ -74,7 +74,7 @@ export interface ConsoleOptions {
   /** A client without credentials, to check names and passwords. */
   readonly client: Client;
   /** Opens the cluster for a user who has just logged in. */
-  open(login: Login, token: string, request: HttpRequest): ClusterAccess;
+  open(login: LoginCredentials, token: string, request: HttpRequest): ClusterAccess;
   /**
    * The message for visitors without access while the cluster has no users, so that nobody can log
    * in.
@@ -88,32 +88,32 @@ export interface ConsoleOptions {
   readonly program: string;
 }
 
-type Method<M extends MethodName> = (question: Question<M>) => Promise<Answer<M> | undefined>;
+type Method<M extends ConsoleMethodName> = (question: ConsoleRequest<M>) => Promise<ConsoleResponse<M> | undefined>;
 
-const methods: { readonly [M in Exclude<MethodName, 'me' | 'ticket'>]: Method<M> } = {
-  folder,
-  counts,
-  key,
-  render,
-  types,
-  left,
-  save,
-  plan,
-  carryOut,
-  stop,
-  interrupted,
-  forget,
-  history,
-  search,
-  feed,
-  cluster,
-  figures,
-  leases,
-  locks,
-  users,
-  may,
-  operate,
-  administer,
+const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Method<M> } = {
+  folder: handleListPrefix,
+  counts: handleCountKeys,
+  key: handleGetKey,
+  render: handleDecodeValue,
+  types: handleListProtoTypes,
+  left: handleLeaseTtl,
+  save: handleSaveKey,
+  plan: handlePlanBatch,
+  carryOut: handleApplyBatch,
+  stop: handleStopBatch,
+  interrupted: handleListInterrupted,
+  forget: handleForgetBatch,
+  history: handleKeyHistory,
+  search: handleSearch,
+  feed: handleChangeFeed,
+  cluster: handleClusterState,
+  figures: handleMetrics,
+  leases: handleListLeases,
+  locks: handleListLocks,
+  users: handleListUsers,
+  may: handleCheckPermission,
+  operate: handleAdminOperation,
+  administer: handleAuthChange,
 };
 
 /** Tells nginx to pass each line on at once. It would otherwise collect kilobytes first. */
@@ -126,26 +126,26 @@ const commonHeaders = {
   'cross-origin-resource-policy': 'same-origin',
 };
 
-export class Console {
+export class WebConsole {
   readonly #options: ConsoleOptions;
-  readonly #sessions: Sessions;
-  readonly #logins: Logins;
+  readonly #sessions: ConsoleSessionStore;
+  readonly #logins: LoginVerifier;
   readonly #publicOrigins: ReadonlySet<string>;
   readonly #hosts: ReadonlySet<string>;
-  readonly #downloads: Downloads;
+  readonly #downloads: DownloadTickets;
   readonly #pageHeaders: Readonly<Record<string, string>>;
-  readonly #runs = new BatchRuns();
+  readonly #runs = new BatchRunScheduler();
   readonly #once = new Map<string, { readonly access: ClusterAccess; readonly untilMs: number }>();
-  #underWay = 0;
+  #inFlight = 0;
 
   constructor(options: ConsoleOptions) {
     this.#options = options;
-    this.#sessions = new Sessions(options.clock);
-    this.#logins = new Logins(options.client, options.clock);
+    this.#sessions = new ConsoleSessionStore(options.clock);
+    this.#logins = new LoginVerifier(options.client, options.clock);
     const publicUrls = options.publicUrls.map((url) => new URL(url));
     this.#publicOrigins = new Set(publicUrls.map((url) => url.origin));
-    this.#hosts = new Set([...options.hosts, ...publicUrls.map((url) => hostName(url.host))]);
-    this.#downloads = new Downloads(options.clock);
+    this.#hosts = new Set([...options.hosts, ...publicUrls.map((url) => parseHostHeader(url.host))]);
+    this.#downloads = new DownloadTickets(options.clock);
     this.#pageHeaders = pageHeaders(options.page);
   }
 
@@ -160,7 +160,7 @@ export class Console {
    */
   inviteOnce(access: ClusterAccess): string {
     const secret = randomBytes(24).toString('base64url');
-    this.#once.set(secret, { access, untilMs: this.#options.clock.mono() + onceMs });
+    this.#once.set(secret, { access, untilMs: this.#options.clock.mono() + invitationTtlMs });
     return secret;
   }
 
@@ -182,7 +182,7 @@ export class Console {
    */
   readonly upgrade: UpgradeHandler = (request, socket, head) => {
     if (this.#refusal(request) === undefined)
-      acceptWebSocket(request, socket, head, { handler: this.handle, bytesMax: questionMax, single: true });
+      acceptWebSocket(request, socket, head, { handler: this.handle, bytesMax: consoleRequestBytesMax, single: true });
     else refuseUpgrade(socket, '403 Forbidden');
   };
 
@@ -201,14 +201,14 @@ export class Console {
 
   /** Returns why a request is refused, and logs it; undefined if it is accepted. */
   #refusal(request: HttpRequest): string | undefined {
-    const refusal = this.#refusalOf(request);
+    const refusal = this.#findRefusalReason(request);
     if (refusal !== undefined)
       this.#options.log.warn('rejecting a request to the console', { host: request.host, origin: request.headers.get('origin') ?? '' });
     return refusal;
   }
 
-  #refusalOf(request: HttpRequest): string | undefined {
-    const name = hostName(request.host);
+  #findRefusalReason(request: HttpRequest): string | undefined {
+    const name = parseHostHeader(request.host);
     const proxied = `Behind a proxy, start it with ${this.#options.publicFlag} and the address that browsers use.`;
     // With TLS, the certificate has already proven the name.
     if (!request.secure && isIP(name) === 0 && name !== 'localhost' && !this.#hosts.has(name))
@@ -238,53 +238,53 @@ export class Console {
     writer(response, signal).catch((error: unknown) => {
       // An incomplete file must not look complete.
       if (response.headSent) response.abort();
-      else this.#failed(response, error);
+      else this.#handleError(response, error);
     });
   }
 
   #post(name: string, request: HttpRequest, response: HttpResponse): void {
     const signal = signalOf(request);
-    readBody(request, questionMax, (body, aborted) => {
+    readRequestBody(request, consoleRequestBytesMax, (body, aborted) => {
       if (aborted) return;
       if (body === undefined) {
-        fail(response, 413, { error: `this is too large: the console takes at most ${questionMax / 1024 / 1024} MB at once` });
+        fail(response, 413, { error: `this is too large: the console takes at most ${consoleRequestBytesMax / 1024 / 1024} MB at once` });
         return;
       }
-      this.#answer(name, body, request, response, signal).catch((error: unknown) => this.#failed(response, error, writing.has(name)));
+      this.#respond(name, body, request, response, signal).catch((error: unknown) => this.#handleError(response, error, mutatingMethods.has(name)));
     });
   }
 
-  async #answer(name: string, body: Uint8Array, request: HttpRequest, response: HttpResponse, signal: AbortSignal): Promise<void> {
-    if (!/^application\/json\b/.test(request.headers.get('content-type') ?? '')) throw new BadQuestion('the question is no JSON');
+  async #respond(name: string, body: Uint8Array, request: HttpRequest, response: HttpResponse, signal: AbortSignal): Promise<void> {
+    if (!/^application\/json\b/.test(request.headers.get('content-type') ?? '')) throw new BadRequest('the question is no JSON');
     let ask: unknown;
     try {
       ask = JSON.parse(utf8Text(body));
     } catch {
-      throw new BadQuestion('the question is no JSON');
+      throw new BadRequest('the question is no JSON');
     }
-    if (typeof ask !== 'object' || ask === null) throw new BadQuestion('the question is no object');
-    const token = tokenIn(request);
-    if (name === 'login') return this.#login(ask as Partial<Login>, request, response);
-    if (name === 'enter') return this.#enter(ask as { readonly once?: unknown }, response);
-    const access = (await this.#visitor(token)) ?? this.#guest(request);
-    if (access === undefined) return this.#refuseStranger(response);
+    if (typeof ask !== 'object' || ask === null) throw new BadRequest('the question is no object');
+    const token = tokenFromHeaders(request);
+    if (name === 'login') return this.#login(ask as Partial<LoginCredentials>, request, response);
+    if (name === 'enter') return this.#redeemInvitation(ask as { readonly once?: unknown }, response);
+    const access = (await this.#accessForToken(token)) ?? this.#guest(request);
+    if (access === undefined) return this.#refuseUnauthenticated(response);
     if (name === 'logout') {
       this.#sessions.remove(token);
       return succeed(response, {});
     }
     if (name === 'me') return succeed(response, await this.#me(access, signal));
-    const cluster = request.headers.get(clusterHeader) ?? '';
+    const cluster = request.headers.get(clusterIdentityHeader) ?? '';
     const checkCluster = async (): Promise<void> => {
-      if (await isOtherCluster(access, cluster, signal)) throw new OtherCluster();
+      if (await isConnectedToOtherCluster(access, cluster, signal)) throw new ClusterMismatchError();
     };
-    if (bound.has(name)) await checkCluster();
+    if (clusterBoundMethods.has(name)) await checkCluster();
     if (name === 'ticket') return succeed(response, { path: await this.#downloads.add(access, ask as never, signal) });
-    const method = Object.hasOwn(methods, name) ? (methods[name as keyof typeof methods] as Method<MethodName>) : undefined;
+    const method = Object.hasOwn(methods, name) ? (methods[name as keyof typeof methods] as Method<ConsoleMethodName>) : undefined;
     if (method === undefined) return fail(response, 404, { error: `there is no method ${JSON.stringify(name)}` });
-    if (this.#options.readOnly && writing.has(name)) return fail(response, 403, { error: 'this console only reads', reason: 'read-only' });
+    if (this.#options.readOnly && mutatingMethods.has(name)) return fail(response, 403, { error: 'this console only reads', reason: 'read-only' });
     const send = async (line: unknown): Promise<void> => {
       if (!response.headSent) response.head(200, { ...commonHeaders, ...streamHeaders });
-      if (!response.write(`${JSON.stringify(line)}\n`)) await roomIn(response, signal);
+      if (!response.write(`${JSON.stringify(line)}\n`)) await waitForResponseDrain(response, signal);
       signal.throwIfAborted();
     };
     const { clock } = this.#options;
@@ -297,7 +297,7 @@ export class Console {
    * Finds the access that belongs to a token. A login counts only while the cluster has users:
    * without them, a name proves nothing.
    */
-  async #visitor(token: string): Promise<ClusterAccess | undefined> {
+  async #accessForToken(token: string): Promise<ClusterAccess | undefined> {
     const session = this.#sessions.find(token);
     if (session === undefined || session.lasting) return session?.access;
     if (session.access.use !== undefined) this.#logins.follow(session.access.client.endpoints);
@@ -308,16 +308,16 @@ export class Console {
 
   /** Behind a proxy, address and certificate are the proxy's, not the visitor's. */
   #guest(request: HttpRequest): ClusterAccess | undefined {
-    return isForwarded(request) || this.#publicOrigins.size > 0 ? undefined : this.#options.guest?.(request);
+    return isForwardedByProxy(request) || this.#publicOrigins.size > 0 ? undefined : this.#options.guest?.(request);
   }
 
   /** Asks the cluster again, since the page keeps this answer until it is reloaded. */
-  async #refuseStranger(response: HttpResponse): Promise<void> {
+  async #refuseUnauthenticated(response: HttpResponse): Promise<void> {
     if (await this.#logins.hasUsers(true)) fail(response, 401, { error: 'log in first', reason: 'login' });
     else fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
   }
 
-  #enter({ once }: { readonly once?: unknown }, response: HttpResponse): void {
+  #redeemInvitation({ once }: { readonly once?: unknown }, response: HttpResponse): void {
     const invitation = this.#once.get(String(once));
     this.#once.delete(String(once));
     if (invitation === undefined || invitation.untilMs < this.#options.clock.mono())
@@ -325,23 +325,23 @@ export class Console {
     succeed(response, { token: this.invite(invitation.access) });
   }
 
-  async #login(login: Partial<Login>, request: HttpRequest, response: HttpResponse): Promise<void> {
+  async #login(login: Partial<LoginCredentials>, request: HttpRequest, response: HttpResponse): Promise<void> {
     const { name, password } = login;
-    if (typeof name !== 'string' || typeof password !== 'string' || name === '') throw new BadQuestion('name and password are missing');
-    if (this.#underWay >= loginsMax) return fail(response, 429, { error: 'others are logging in just now: try again in a moment' });
-    this.#underWay++;
+    if (typeof name !== 'string' || typeof password !== 'string' || name === '') throw new BadRequest('name and password are missing');
+    if (this.#inFlight >= loginsMax) return fail(response, 429, { error: 'others are logging in just now: try again in a moment' });
+    this.#inFlight++;
     try {
       const token = await this.#logins.tokenFor({ name, password });
       if (token === undefined) fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
       else succeed(response, { token: this.#sessions.add(this.#options.open({ name, password }, token, request)) });
     } finally {
-      this.#underWay--;
+      this.#inFlight--;
     }
   }
 
-  async #me(access: ClusterAccess, signal: AbortSignal): Promise<Answer<'me'>> {
+  async #me(access: ClusterAccess, signal: AbortSignal): Promise<ConsoleResponse<'me'>> {
     const { readOnly, program } = this.#options;
-    const [visitor, clusterId] = await Promise.all([visitorOf(access, signal), reachedCluster(access, signal)]);
+    const [visitor, clusterId] = await Promise.all([resolveUserPermissions(access, signal), fetchConnectedClusterId(access, signal)]);
     return {
       user: access.user,
       ...visitor,
@@ -353,14 +353,14 @@ export class Console {
     };
   }
 
-  #failed(response: HttpResponse, error: unknown, isWrite = false): void {
-    const told = failureOf(error, isWrite);
+  #handleError(response: HttpResponse, error: unknown, isWrite = false): void {
+    const told = errorToFailure(error, isWrite);
     if (told === undefined) {
       this.#options.log.error('the console failed to answer', { error: (error as Error).stack ?? String(error) });
-      answerFailure(response, 500, { error: 'the console failed: its log says how' });
+      sendFailure(response, 500, { error: 'the console failed: its log says how' });
       return;
     }
-    answerFailure(response, told.status, told.failure);
+    sendFailure(response, told.status, told.failure);
   }
 }
 
@@ -376,9 +376,9 @@ const learnerText =
  * The answer for an error of the visitor or of the cluster; undefined for a fault of the console
  * itself.
  */
-function failureOf(error: unknown, isWrite: boolean): { readonly status: number; readonly failure: Failure } | undefined {
-  if (error instanceof BadQuestion) return { status: 400, failure: { error: error.message, reason: error.reason } };
-  if (error instanceof OtherCluster) return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
+function errorToFailure(error: unknown, isWrite: boolean): { readonly status: number; readonly failure: ConsoleErrorResponse } | undefined {
+  if (error instanceof BadRequest) return { status: 400, failure: { error: error.message, reason: error.reason } };
+  if (error instanceof ClusterMismatchError) return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
   if (error instanceof WatchCanceledError && error.reason === 'permissionDenied')
     return { status: 403, failure: { error: errors.permissionDenied.message, reason: 'denied' } };
   if (error instanceof WatchCanceledError && needLogin.has(error.reason))
@@ -386,7 +386,7 @@ function failureOf(error: unknown, isWrite: boolean): { readonly status: number;
   if (error instanceof Error && (error.name === 'AbortError' || error instanceof WatchCanceledError))
     return { status: 502, failure: { error: error.message } };
   if (!(error instanceof RpcError)) return undefined;
-  const reason = reasonOf(error.status);
+  const reason = etcdErrorName(error.status);
   if (needLogin.has(reason)) return { status: 401, failure: { error: error.message, reason: 'login' } };
   if (error.message === errors.permissionDenied.message) return { status: 403, failure: { error: error.message, reason: 'denied' } };
   if (reason === 'notSupportedForLearner') return { status: 502, failure: { error: learnerText } };
@@ -397,12 +397,12 @@ function failureOf(error: unknown, isWrite: boolean): { readonly status: number;
   const isOpen = isWrite && isLost && !error.unsent && !refusals.has(reason);
   return {
     status: 502,
-    failure: isOpen ? { error: `${text}. ${notKnown}`, mayBeDone: true } : { error: text },
+    failure: isOpen ? { error: `${text}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error: text },
   };
 }
 
 /** Reports a failure. In a stream that has begun, the last line says why it ends. */
-function answerFailure(response: HttpResponse, status: number, failure: Failure): void {
+function sendFailure(response: HttpResponse, status: number, failure: ConsoleErrorResponse): void {
   if (response.headSent) response.end(`${JSON.stringify(failure)}\n`);
   else fail(response, status, failure);
 }
@@ -412,14 +412,14 @@ function succeed(response: HttpResponse, answer: object): void {
   response.end(JSON.stringify(answer));
 }
 
-function fail(response: HttpResponse, status: number, failure: Failure): void {
+function fail(response: HttpResponse, status: number, failure: ConsoleErrorResponse): void {
   response.head(status, { ...commonHeaders, 'content-type': 'application/json; charset=utf-8' });
   response.end(JSON.stringify(failure));
 }
 
 /** WebSockets and scripts send the token as `Authorization`. */
-function tokenIn({ headers }: HttpRequest): string {
-  return headers.get(tokenHeader) ?? /^Bearer (\S+)$/.exec(headers.get('authorization') ?? '')?.[1] ?? '';
+function tokenFromHeaders({ headers }: HttpRequest): string {
+  return headers.get(sessionTokenHeader) ?? /^Bearer (\S+)$/.exec(headers.get('authorization') ?? '')?.[1] ?? '';
 }
 
 function signalOf(request: HttpRequest): AbortSignal {

@@ -7,16 +7,16 @@ import { Lease, Maintenance } from '../api/gen/methods.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import { emptyBytes, equalBytes, prefixEnd, utf8Text } from '../base/bytes.ts';
-import { endObject, headObject, pairObject } from '../client/export-records.ts';
+import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../client/export-records.ts';
 import type { HttpResponse } from '../wire/http.ts';
-import { callMs, type ClusterAccess } from './access.ts';
-import { BadQuestion, bytesOf, disjoint, rangeOf, type WireRange } from './bytes.ts';
-import { listOf, numberOf } from './methods/question.ts';
-import { memberOf } from './methods/operations.ts';
-import { isLeaderless } from './methods/trouble.ts';
-import type { Download } from './protocol.ts';
-import { pagesOf, readRange } from './reads.ts';
-import { roomIn } from './http.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
+import { BadRequest, parseJsonBytes, mergeOverlappingRanges, parseWireRange, type WireRange } from './bytes.ts';
+import { requireArrayField, requireUintField } from './methods/question.ts';
+import { connectToMemberById } from './methods/operations.ts';
+import { isClusterLeaderless } from './methods/trouble.ts';
+import type { DownloadRequest } from './protocol.ts';
+import { readRangePages, readRangeWithStaleFallback } from './reads.ts';
+import { waitForResponseDrain } from './http.ts';
 
 const ticketsMax = 1_000;
 const ticketMs = 60_000;
@@ -29,7 +29,7 @@ const rangesMax = 10_000;
  */
 type Writer = (response: HttpResponse, signal: AbortSignal) => Promise<void>;
 
-export class Downloads {
+export class DownloadTickets {
   readonly #clock: Clock;
   readonly #tickets = new Map<string, { readonly writer: Writer; readonly untilMs: number }>();
 
@@ -40,11 +40,11 @@ export class Downloads {
   /**
    * Returns the path to request. Foreseeable failures are reported here, since a browser does not
    * show why a download failed.
-   * @throws BadQuestion, RpcError
+   * @throws BadRequest, RpcError
    */
-  async add(access: ClusterAccess, download: Download, signal: AbortSignal): Promise<string> {
-    const writer = writerOf(access, download, this.#clock);
-    await tryOut(access, download, signal);
+  async add(access: ClusterAccess, download: DownloadRequest, signal: AbortSignal): Promise<string> {
+    const writer = createDownloadWriter(access, download, this.#clock);
+    await preflightDownload(access, download, signal);
     const now = this.#clock.mono();
     for (const [id, ticket] of this.#tickets) if (ticket.untilMs < now || this.#tickets.size >= ticketsMax) this.#tickets.delete(id);
     const ticket = randomBytes(24).toString('base64url');
@@ -60,57 +60,57 @@ export class Downloads {
   }
 }
 
-async function tryOut(access: ClusterAccess, download: Download, signal: AbortSignal): Promise<void> {
-  if (download.what === 'snapshot') await memberOf(access, download.member);
+async function preflightDownload(access: ClusterAccess, download: DownloadRequest, signal: AbortSignal): Promise<void> {
+  if (download.what === 'snapshot') await connectToMemberById(access, download.member);
   else if (download.what === 'export') {
     const [first] = download.ranges;
-    if (first !== undefined) await readRange(access, { ...rangeOf(first), limit: 1, keysOnly: true }, signal);
-    if (await isLeaderless(access, { timeoutMs: callMs, signal })) await refuseLeased(access, rangesOf(download.ranges), signal);
+    if (first !== undefined) await readRangeWithStaleFallback(access, { ...parseWireRange(first), limit: 1, keysOnly: true }, signal);
+    if (await isClusterLeaderless(access, { timeoutMs: clusterCallTimeoutMs, signal })) await refuseLeased(access, parseRanges(download.ranges), signal);
   } else {
-    const request = { key: bytesOf(download.key, 'the key'), revision: download.revision ?? 0, countOnly: true };
-    if ((await readRange(access, request, signal)).count === 0) throw new BadQuestion('there is no such key any more');
+    const request = { key: parseJsonBytes(download.key, 'the key'), revision: download.revision ?? 0, countOnly: true };
+    if ((await readRangeWithStaleFallback(access, request, signal)).count === 0) throw new BadRequest('there is no such key any more');
   }
 }
 
-const rangesOf = (ranges: unknown): readonly WireRange[] => disjoint(listOf(ranges, 'ranges', rangesMax).map(rangeOf));
+const parseRanges = (ranges: unknown): readonly WireRange[] => mergeOverlappingRanges(requireArrayField(ranges, 'ranges', rangesMax).map(parseWireRange));
 
 /**
  * An export has the lifetime of each lease, which members tell only while there is a leader.
- * @throws BadQuestion if a key has a lease
+ * @throws BadRequest if a key has a lease
  */
 async function refuseLeased(access: ClusterAccess, ranges: readonly WireRange[], signal: AbortSignal): Promise<void> {
   for (const range of ranges)
     // Without the values, etcd from 3.7 on sends no leases.
-    for await (const { kvs } of pagesOf(access, range, { keysOnly: false, signal })) {
+    for await (const { kvs } of readRangePages(access, range, { keysOnly: false, signal })) {
       const leased = kvs.find(({ lease }) => lease !== 0n);
       if (leased !== undefined)
-        throw new BadQuestion(
+        throw new BadRequest(
           `The cluster has no leader, and nobody else knows how long leases last. Export this when there is one: ${JSON.stringify(utf8Text(leased.key))} has a lease.`,
         );
     }
 }
 
-function writerOf(access: ClusterAccess, download: Download, clock: Clock): Writer {
+function createDownloadWriter(access: ClusterAccess, download: DownloadRequest, clock: Clock): Writer {
   switch (download.what) {
     case 'snapshot':
       return (response, signal) => sendSnapshot(access, download.member, clock, response, signal);
     case 'export': {
-      const ranges = rangesOf(download.ranges);
+      const ranges = parseRanges(download.ranges);
       return (response, signal) => sendExport(access, ranges, clock, response, signal);
     }
     case 'value': {
-      const key = bytesOf(download.key, 'the key');
-      const revision = download.revision === undefined ? 0 : numberOf(download.revision, 'the revision');
+      const key = parseJsonBytes(download.key, 'the key');
+      const revision = download.revision === undefined ? 0 : requireUintField(download.revision, 'the revision');
       return async (response, signal) => {
-        const { kvs } = await readRange(access, { key, revision }, signal);
+        const { kvs } = await readRangeWithStaleFallback(access, { key, revision }, signal);
         const [kv] = kvs;
-        if (kv === undefined) throw new BadQuestion('there is no such key any more');
-        begin(response, fileName(utf8Text(key).split('/').at(-1) ?? '', 'value'));
+        if (kv === undefined) throw new BadRequest('there is no such key any more');
+        writeDownloadHeaders(response, fileName(utf8Text(key).split('/').at(-1) ?? '', 'value'));
         response.end(kv.value);
       };
     }
     default:
-      throw new BadQuestion('there is no such download');
+      throw new BadRequest('there is no such download');
   }
 }
 
@@ -132,7 +132,7 @@ function datedName(name: string, clock: Clock, ending: string): string {
   return `${name}-${time.slice(0, 10)}-${time.slice(11, 16).replace(':', '')}.${ending}`;
 }
 
-function begin(response: HttpResponse, name: string): void {
+function writeDownloadHeaders(response: HttpResponse, name: string): void {
   response.head(200, {
     'content-type': 'application/octet-stream',
     'content-disposition': `attachment; filename="${name}"`,
@@ -142,14 +142,14 @@ function begin(response: HttpResponse, name: string): void {
 }
 
 async function sendSnapshot(access: ClusterAccess, id: string, clock: Clock, response: HttpResponse, signal: AbortSignal): Promise<void> {
-  const { client, name } = await memberOf(access, id);
+  const { client, name } = await connectToMemberById(access, id);
   const { stream } = await client.connection.stream(Maintenance.snapshot, { signal });
   await new Promise<void>((resolve, reject) => {
     stream.onMessage = ({ blob }) => {
-      if (!response.headSent) begin(response, datedName(fileName(name, id), clock, 'db'));
+      if (!response.headSent) writeDownloadHeaders(response, datedName(fileName(name, id), clock, 'db'));
       if (response.write(blob)) return;
       stream.pause();
-      void roomIn(response, signal).then(() => stream.resume());
+      void waitForResponseDrain(response, signal).then(() => stream.resume());
     };
     stream.onEnd = (status) => (status.code === Code.OK ? resolve() : reject(new RpcError(status)));
     stream.send({});
@@ -174,27 +174,27 @@ async function sendExport(
   response: HttpResponse,
   signal: AbortSignal,
 ): Promise<void> {
-  const { header } = await readRange(access, { key: ranges[0]?.key ?? new Uint8Array(1), countOnly: true }, signal);
+  const { header } = await readRangeWithStaleFallback(access, { key: ranges[0]?.key ?? new Uint8Array(1), countOnly: true }, signal);
   const revision = header?.revision ?? 0;
   const ttls = new Map<bigint, number>();
   const ttlOf = async (lease: bigint): Promise<number> => {
     if (lease === 0n) return 0;
     let ttl = ttls.get(lease);
     if (ttl === undefined) {
-      ttl = Math.max(0, (await access.client.call(Lease.leaseTimeToLive, { ID: lease }, { timeoutMs: callMs, signal })).grantedTTL);
+      ttl = Math.max(0, (await access.client.call(Lease.leaseTimeToLive, { ID: lease }, { timeoutMs: clusterCallTimeoutMs, signal })).grantedTTL);
       ttls.set(lease, ttl);
     }
     return ttl;
   };
   const line = (o: object): string => `${JSON.stringify(o)}\n`;
-  begin(response, datedName('keys', clock, 'jsonl'));
-  response.write(line(headObject(prefixOf(ranges), revision)));
+  writeDownloadHeaders(response, datedName('keys', clock, 'jsonl'));
+  response.write(line(exportHeaderRecord(prefixOf(ranges), revision)));
   for (const range of ranges) {
-    for await (const { kvs } of pagesOf(access, range, { keysOnly: false, signal, revision })) {
+    for await (const { kvs } of readRangePages(access, range, { keysOnly: false, signal, revision })) {
       let text = '';
-      for (const kv of kvs) text += line(pairObject(kv, await ttlOf(kv.lease)));
-      if (text !== '' && !response.write(text)) await roomIn(response, signal);
+      for (const kv of kvs) text += line(exportKeyValueRecord(kv, await ttlOf(kv.lease)));
+      if (text !== '' && !response.write(text)) await waitForResponseDrain(response, signal);
     }
   }
-  response.end(line(endObject));
+  response.end(line(exportEndRecord));
 }

@@ -2,7 +2,7 @@
 import type { HttpRequest, HttpResponse } from '../wire/http.ts';
 
 /** Resolves when the response takes more data, or when the client has disconnected. */
-export function roomIn(response: HttpResponse, signal: AbortSignal): Promise<void> {
+export function waitForResponseDrain(response: HttpResponse, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       response.onDrain = undefined;
@@ -16,7 +16,7 @@ export function roomIn(response: HttpResponse, signal: AbortSignal): Promise<voi
 }
 
 /** The name in a Host header, lower-case, without its port. */
-export function hostName(host: string): string {
+export function parseHostHeader(host: string): string {
   const text = host.toLowerCase();
   return text.startsWith('[') ? text.slice(1, text.indexOf(']')) : (text.split(':')[0] ?? '');
 }
@@ -28,6 +28,6 @@ export function hostName(host: string): string {
 const proxyHeaders = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-forwarded-server', 'x-real-ip', 'via'];
 
 /** Whether a proxy forwarded the request. Then its address is the proxy's, not the visitor's. */
-export function isForwarded({ headers }: Pick<HttpRequest, 'headers'>): boolean {
+export function isForwardedByProxy({ headers }: Pick<HttpRequest, 'headers'>): boolean {
   return proxyHeaders.some((name) => headers.has(name));
 }

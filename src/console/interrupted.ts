@@ -7,7 +7,7 @@
  * the values of interrupted deletions are also copied into memory.
  */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import type { Interrupted } from './protocol.ts';
+import type { InterruptedBatch } from './protocol.ts';
 
 /**
  * Changes that are kept, of all users and of one. A further one replaces the oldest, and first one
@@ -18,7 +18,7 @@ const keptOfUserMax = 5;
 /** Deleted keys and values in memory, bytes. Larger deletions can be undone until a compaction. */
 const copiedBytesMax = 64 * 1024 * 1024;
 
-export interface KeptChange extends Interrupted {
+export interface RetainedBatch extends InterruptedBatch {
   readonly user: string;
   /** Equal for a change and for its undo. */
   readonly plan: string;
@@ -31,52 +31,52 @@ export interface KeptChange extends Interrupted {
 }
 
 /** Deleted pairs, as they were read page by page. */
-export interface Copies {
+export interface DeletedKeyValueCopies {
   readonly pages: readonly (readonly KeyValue[])[];
   readonly bytes: number;
 }
 
-export interface Kept {
-  readonly change: KeptChange;
-  copies: Copies | undefined;
+export interface RetainedBatchWithCopies {
+  readonly change: RetainedBatch;
+  copies: DeletedKeyValueCopies | undefined;
   /** Bytes that were read for copies which are not complete yet. */
   incompleteBytes: number;
 }
 
-export class InterruptedChanges {
+export class InterruptedBatchStore {
   /** The oldest first. */
-  #kept: readonly Kept[] = [];
-  readonly #tell: () => void;
+  #kept: readonly RetainedBatchWithCopies[] = [];
+  readonly #notify: () => void;
 
   /** @param tell  called when the list has changed */
   constructor(tell: () => void) {
-    this.#tell = tell;
+    this.#notify = tell;
   }
 
-  add(change: KeptChange, copies?: Copies): void {
-    const others = this.#kept.filter((one) => !isOf(one, change.user, change.plan));
+  add(change: RetainedBatch, copies?: DeletedKeyValueCopies): void {
+    const others = this.#kept.filter((one) => !matchesUserAndPlan(one, change.user, change.plan));
     const own = others.filter((one) => one.change.user === change.user);
     const tooMany = own.length >= keptOfUserMax ? own : others.length >= keptMax ? others : [];
     const oldest = tooMany.find((one) => one.change.settled) ?? tooMany[0];
     this.#kept = [...others.filter((one) => one !== oldest), { change, copies, incompleteBytes: 0 }];
-    this.#tell();
+    this.#notify();
   }
 
   /** Removes a change that its user finishes or undoes now, or does not want to see any more. */
-  take(user: string, plan: string): Kept | undefined {
-    const found = this.#kept.find((one) => isOf(one, user, plan));
+  take(user: string, plan: string): RetainedBatchWithCopies | undefined {
+    const found = this.#kept.find((one) => matchesUserAndPlan(one, user, plan));
     if (found === undefined) return undefined;
     this.#kept = this.#kept.filter((one) => one !== found);
-    this.#tell();
+    this.#notify();
     return found;
   }
 
   /** @param own  ids of settled changes to return as well */
-  of(user: string, own: readonly unknown[] = []): readonly KeptChange[] {
+  of(user: string, own: readonly unknown[] = []): readonly RetainedBatch[] {
     return this.all.filter((one) => one.user === user && (!one.settled || own.includes(one.id)));
   }
 
-  get all(): readonly KeptChange[] {
+  get all(): readonly RetainedBatch[] {
     return this.#kept.map(({ change }) => change);
   }
 
@@ -89,7 +89,7 @@ export class InterruptedChanges {
    * Takes room for copies that are being read, in place of what the change had taken before. Returns
    * false if there is too little, or if the change was taken meanwhile.
    */
-  reserve(change: KeptChange, bytes: number): boolean {
+  reserve(change: RetainedBatch, bytes: number): boolean {
     const kept = this.#kept.find((one) => one.change === change);
     if (kept === undefined || bytes > this.room + kept.incompleteBytes) return false;
     kept.incompleteBytes = bytes;
@@ -97,7 +97,7 @@ export class InterruptedChanges {
   }
 
   /** Adds the deleted pairs, unless the change was taken meanwhile. */
-  copy(change: KeptChange, copies: Copies): void {
+  copy(change: RetainedBatch, copies: DeletedKeyValueCopies): void {
     const kept = this.#kept.find((one) => one.change === change);
     if (kept === undefined) return;
     kept.incompleteBytes = 0;
@@ -105,4 +105,4 @@ export class InterruptedChanges {
   }
 }
 
-const isOf = ({ change }: Kept, user: string, plan: string): boolean => change.user === user && change.plan === plan;
+const matchesUserAndPlan = ({ change }: RetainedBatchWithCopies, user: string, plan: string): boolean => change.user === user && change.plan === plan;

@@ -7,19 +7,19 @@ import { Auth, KV } from '../api/gen/methods.ts';
 import { RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Client } from '../client/client.ts';
-import { reasonOf } from '../client/errors.ts';
-import { callMs, type Login } from './access.ts';
+import { etcdErrorName } from '../client/errors.ts';
+import { clusterCallTimeoutMs, type LoginCredentials } from './access.ts';
 
 /** The answer whether the cluster has users is kept for this long, ms. */
-const knownMs = 2_000;
+const authStatusCacheMs = 2_000;
 /** A visitor waits this long for a new answer, ms, before the last one counts. */
-const patienceMs = 300;
+const authStatusWaitMs = 300;
 
 const anyKey = { key: new Uint8Array(1), countOnly: true, serializable: true };
 /** Refusals that only a cluster with users sends. */
-const refusals: ReadonlySet<string> = new Set(['authFailed', 'userEmpty', 'permissionDenied']);
+const authErrors: ReadonlySet<string> = new Set(['authFailed', 'userEmpty', 'permissionDenied']);
 
-export class Logins {
+export class LoginVerifier {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #given: readonly string[];
@@ -37,14 +37,14 @@ export class Logins {
    * Returns the cluster's token for this user; undefined when the cluster has no users. @throws
    * RpcError when it refuses the login
    */
-  async tokenFor(login: Login): Promise<string | undefined> {
+  async tokenFor(login: LoginCredentials): Promise<string | undefined> {
     try {
-      const { token } = await this.#client.call(Auth.authenticate, login, { timeoutMs: callMs });
-      this.#know(true);
+      const { token } = await this.#client.call(Auth.authenticate, login, { timeoutMs: clusterCallTimeoutMs });
+      this.#cacheAuthEnabled(true);
       return token;
     } catch (error) {
-      if (!isWithoutUsers(error)) throw error;
-      this.#know(false);
+      if (!isAuthDisabledError(error)) throw error;
+      this.#cacheAuthEnabled(false);
       return undefined;
     }
   }
@@ -58,16 +58,16 @@ export class Logins {
   async hasUsers(now = false): Promise<boolean> {
     const known = this.#known;
     if (!now && known !== undefined && known.untilMs > this.#clock.mono()) return known.users;
-    const asking = (this.#asking ??= this.#ask().finally(() => (this.#asking = undefined)));
+    const asking = (this.#asking ??= this.#probeAuthEnabled().finally(() => (this.#asking = undefined)));
     if (now || known === undefined) return asking;
     const answer = await new Promise<boolean | undefined>((resolve) => {
-      const timer = this.#clock.after(patienceMs, () => resolve(undefined));
+      const timer = this.#clock.after(authStatusWaitMs, () => resolve(undefined));
       void asking.then((users) => {
         timer.cancel();
         resolve(users);
       });
     });
-    return answer ?? this.#know(known.users);
+    return answer ?? this.#cacheAuthEnabled(known.users);
   }
 
   /** Also asks these endpoints: the given ones may be dead, while a visitor has found other members. */
@@ -81,22 +81,22 @@ export class Logins {
    * without a leader. Only if it does not, a token is requested without a name: a certificate may
    * name a user, too. Members need a majority to refuse that, and log it as a failed login.
    */
-  async #ask(): Promise<boolean> {
+  async #probeAuthEnabled(): Promise<boolean> {
     try {
-      await this.#client.call(KV.range, anyKey, { timeoutMs: callMs });
+      await this.#client.call(KV.range, anyKey, { timeoutMs: clusterCallTimeoutMs });
       return (await this.tokenFor({ name: '', password: '' })) !== undefined;
     } catch (error) {
-      const answered = error instanceof RpcError && refusals.has(reasonOf(error.status));
-      return this.#know(answered ? true : (this.#known?.users ?? true));
+      const answered = error instanceof RpcError && authErrors.has(etcdErrorName(error.status));
+      return this.#cacheAuthEnabled(answered ? true : (this.#known?.users ?? true));
     }
   }
 
-  #know(users: boolean): boolean {
-    this.#known = { users, untilMs: this.#clock.mono() + knownMs };
+  #cacheAuthEnabled(users: boolean): boolean {
+    this.#known = { users, untilMs: this.#clock.mono() + authStatusCacheMs };
     return users;
   }
 }
 
-function isWithoutUsers(error: unknown): boolean {
-  return error instanceof RpcError && reasonOf(error.status) === 'authNotEnabled';
+function isAuthDisabledError(error: unknown): boolean {
+  return error instanceof RpcError && etcdErrorName(error.status) === 'authNotEnabled';
 }

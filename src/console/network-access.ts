@@ -1,14 +1,14 @@
 /** Reaches the cluster over the network, with the options that all commands have. */
 import { Client } from '../client/client.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
-import { fetchText } from '../wire/fetch-text.ts';
-import { type ClusterAccess, credentialsOf, type Login } from './access.ts';
-import { certifiedUser } from './certified-user.ts';
+import { httpGetText } from '../wire/fetch-text.ts';
+import { type ClusterAccess, loginClientOptions, type LoginCredentials } from './access.ts';
+import { userFromTokenOrCert } from './certified-user.ts';
 
 /** How long a member that refuses connections is tried again, ms. The views ask it every few seconds. */
 const reachMs = 300;
 
-export class NetworkAccess implements ClusterAccess {
+export class NetworkClusterAccess implements ClusterAccess {
   readonly user: string;
   readonly client: Client;
   readonly detours = new Map<bigint, readonly string[]>();
@@ -22,12 +22,12 @@ export class NetworkAccess implements ClusterAccess {
   }
 
   /** Opens the same cluster for another user, without any rights of the first. */
-  as(login: Login, token: string): NetworkAccess {
-    return new NetworkAccess({ ...this.#options, token: undefined, ...credentialsOf(login, token) });
+  as(login: LoginCredentials, token: string): NetworkClusterAccess {
+    return new NetworkClusterAccess({ ...this.#options, token: undefined, ...loginClientOptions(login, token) });
   }
 
   get certified(): string {
-    return certifiedUser(this.#options);
+    return userFromTokenOrCert(this.#options);
   }
 
   member(clientUrls: readonly string[]): Client {
@@ -51,7 +51,7 @@ export class NetworkAccess implements ClusterAccess {
       const { address, secure, unix } = parseEndpoint(url, this.#options.tls !== undefined);
       if (unix) continue;
       try {
-        return await fetchText(`${secure ? 'https' : 'http'}://${address}/metrics`, this.#options.tls);
+        return await httpGetText(`${secure ? 'https' : 'http'}://${address}/metrics`, this.#options.tls);
       } catch (error) {
         failure = error;
       }

@@ -2,37 +2,37 @@
  * The questions of the page and the answers of the server: JSON by POST, with one type for each
  * method's question and answer.
  */
-import type { Finding, MemberLine } from '../client/cluster-health.ts';
+import type { HealthFinding, MemberOverview } from '../client/cluster-health.ts';
 
-export type { Finding, MemberLine, MemberStatus, Presence } from '../client/cluster-health.ts';
+export type { HealthFinding, MemberOverview, MemberStatus, Presence } from '../client/cluster-health.ts';
 
 /** Methods that change something. A read-only console refuses them. */
-export const writing: ReadonlySet<string> = new Set(['save', 'carryOut', 'operate', 'administer']);
+export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'carryOut', 'operate', 'administer']);
 
 /** Methods that are refused when the console reaches another cluster than the page shows. */
-export const bound: ReadonlySet<string> = new Set([...writing, 'ticket']);
+export const clusterBoundMethods: ReadonlySet<string> = new Set([...mutatingMethods, 'ticket']);
 /** The header in which the page names the cluster that it shows: the newest proof that its feed has sent, or the id. */
-export const clusterHeader = 'x-cluster';
+export const clusterIdentityHeader = 'x-cluster';
 
 /**
  * The header in which the page sends the visitor's token. `Authorization` may belong to a proxy that
  * asks for a password of its own.
  */
-export const tokenHeader = 'x-console-token';
+export const sessionTokenHeader = 'x-console-token';
 
 /** Largest question, bytes: twice the largest value that a server accepts by default, in base64. */
-export const questionMax = 8 * 1024 * 1024;
+export const consoleRequestBytesMax = 8 * 1024 * 1024;
 
 /** Text where the bytes are UTF-8, else base64. */
 export type JsonBytes = string | { readonly base64: string };
 
 /** The keys from `start` up to `end`; without `end`, all keys from `start` on. */
-export interface JsonRange {
+export interface JsonKeyRange {
   readonly start: JsonBytes;
   readonly end?: JsonBytes | undefined;
 }
 
-export interface PairHead {
+export interface KeyMetadata {
   readonly key: JsonBytes;
   readonly createRevision: number;
   readonly modRevision: number;
@@ -41,19 +41,19 @@ export interface PairHead {
   readonly lease: string;
 }
 
-export interface Pair extends PairHead {
+export interface JsonKeyValue extends KeyMetadata {
   readonly value: JsonBytes;
   /** Bytes. */
   readonly size: number;
 }
 
 /** A range of keys that a visitor may use: the whole key space, or what the roles allow. */
-export interface Root extends JsonRange {
+export interface AccessRange extends JsonKeyRange {
   /** The range is the single key `start`. */
   readonly single?: boolean | undefined;
 }
 
-export interface Me {
+export interface CurrentUserInfo {
   readonly user: string;
   /** The cluster has authentication enabled, and the visitor has not logged in. */
   readonly needsLogin: boolean;
@@ -62,35 +62,35 @@ export interface Me {
   readonly readOnly: boolean;
   /** The visitor may do everything: authentication is disabled, or the user has the role root. */
   readonly admin: boolean;
-  readonly roots: readonly Root[];
+  readonly roots: readonly AccessRange[];
   /** Where the visitor may write; empty if the console is read-only. */
-  readonly writable: readonly Root[];
+  readonly writable: readonly AccessRange[];
   readonly clusterId: string;
   readonly endpoints: readonly string[];
   readonly program: string;
 }
 
-export interface FolderEntry {
+export interface PrefixListEntry {
   /** The whole key, or the prefix of a folder with its separator. */
   readonly key: JsonBytes;
   readonly folder?: boolean | undefined;
   readonly modRevision?: number | undefined;
 }
 
-export interface FolderPage {
-  readonly entries: readonly FolderEntry[];
+export interface PrefixListPage {
+  readonly entries: readonly PrefixListEntry[];
   /** The start of the next page; absent on the last one. */
   readonly next?: JsonBytes | undefined;
   readonly revision: number;
 }
 
 /** The number of keys in a range at a revision. */
-export interface Count {
+export interface KeyCountAtRevision {
   readonly keys: number;
   readonly revision: number;
 }
 
-export interface Change {
+export interface FeedKeyChange {
   readonly type: 'put' | 'delete';
   readonly key: JsonBytes;
   readonly revision: number;
@@ -102,20 +102,20 @@ export interface Change {
 }
 
 /** The changes that a visitor looks at. They are sent even while others come too fast. */
-export interface Focus {
-  readonly range: Root;
+export interface FeedFocus {
+  readonly range: AccessRange;
   /** Only changes whose key or value contains this text. */
   readonly text: string;
 }
 
 /** Changes that came within a short time. */
-export interface Changes {
-  readonly changes: readonly Change[];
+export interface FeedChangeBatch {
+  readonly changes: readonly FeedKeyChange[];
   /** The number of changes that came too fast to be sent. */
   readonly skipped: number;
 }
 
-export interface FeedLine extends Changes {
+export interface FeedMessage extends FeedChangeBatch {
   /** The revision of the store when this line was sent. */
   readonly revision: number;
   /** Set on the first line. */
@@ -126,9 +126,9 @@ export interface FeedLine extends Changes {
    * Changes of the keys in focus. If the focus is a single key, the first line contains its last
    * change.
    */
-  readonly focused?: Changes | undefined;
+  readonly focused?: FeedChangeBatch | undefined;
   /** Why the cluster does not serve normally; absent while it does. */
-  readonly trouble?: Trouble | undefined;
+  readonly trouble?: ClusterProblem | undefined;
   /**
    * Set on the last line of a feed whose store is another one than the page has seen: the cluster
    * was restored from a backup, or set up anew. Its revisions are older, so a watch would stay
@@ -152,7 +152,7 @@ export interface FeedLine extends Changes {
  * A problem that every view shows. `silent`: no member answers. `cut-off`: the member that serves
  * the console has lost the others.
  */
-export interface Trouble {
+export interface ClusterProblem {
   readonly kind: 'silent' | 'no-leader' | 'cut-off' | 'no-space' | 'corrupt';
   readonly detail?: string | undefined;
 }
@@ -160,22 +160,22 @@ export interface Trouble {
 export type SearchKind = 'contains' | 'prefix' | 'glob';
 
 export interface SearchQuery {
-  readonly ranges: readonly Root[];
+  readonly ranges: readonly AccessRange[];
   readonly text: string;
   readonly kind: SearchKind;
   readonly values: boolean;
   readonly ignoreCase: boolean;
 }
 
-export interface SearchLine {
-  readonly found?: readonly (PairHead & { readonly excerpt?: string | undefined })[] | undefined;
+export interface SearchProgressMessage {
+  readonly found?: readonly (KeyMetadata & { readonly excerpt?: string | undefined })[] | undefined;
   readonly scanned: number;
   readonly total: number;
   /** Set on the last line: `all` keys were searched, or the answer is `full`. */
   readonly end?: 'all' | 'full' | undefined;
 }
 
-export interface Version {
+export interface KeyHistoryVersion {
   readonly type: 'put' | 'delete';
   readonly revision: number;
   readonly version: number;
@@ -189,14 +189,14 @@ export interface Version {
   readonly value?: JsonBytes | undefined;
 }
 
-export interface ClusterState {
-  readonly members: readonly MemberLine[];
+export interface ClusterOverview {
+  readonly members: readonly MemberOverview[];
   readonly leader: string;
   readonly revision: number;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly HealthFinding[];
 }
 
-export interface LeaseLine {
+export interface LeaseSummary {
   readonly id: string;
   /** Seconds; -1 for an expired lease. */
   readonly ttl: number;
@@ -205,28 +205,28 @@ export interface LeaseLine {
   readonly keyCount: number;
 }
 
-export interface LockLine {
+export interface LockSummary {
   readonly name: JsonBytes;
   /** The first one holds the lock, or leads. The others wait in this order. */
   readonly holders: readonly { readonly key: JsonBytes; readonly lease: string; readonly ttl: number; readonly value: JsonBytes }[];
 }
 
-export interface Permission {
+export interface ConsolePermission {
   readonly type: 'read' | 'write' | 'readwrite';
-  readonly range: Root;
+  readonly range: AccessRange;
 }
 
 /** A member's counters and gauges at one moment, from its metrics page. */
-export interface Figures {
+export interface MemberMetricsSample {
   readonly id: string;
   readonly name: string;
   /** Milliseconds since 1970. */
   readonly at: number;
   /** Absent if the member did not answer. */
-  readonly values?: Readonly<Record<FigureName, number>> | undefined;
+  readonly values?: Readonly<Record<PlotMetricName, number>> | undefined;
 }
 
-export type FigureName =
+export type PlotMetricName =
   | 'puts'
   | 'ranges'
   | 'txns'
@@ -244,12 +244,12 @@ export type FigureName =
   | 'memoryBytes'
   | 'watchers';
 
-export type Download =
+export type DownloadRequest =
   | { readonly what: 'snapshot'; readonly member: string }
-  | { readonly what: 'export'; readonly ranges: readonly Root[] }
+  | { readonly what: 'export'; readonly ranges: readonly AccessRange[] }
   | { readonly what: 'value'; readonly key: JsonBytes; readonly revision?: number | undefined };
 
-export type Operation =
+export type AdminOperation =
   | { readonly what: 'move-leader'; readonly member: string }
   | { readonly what: 'defragment'; readonly member: string }
   | { readonly what: 'compact'; readonly revision: number }
@@ -261,13 +261,13 @@ export type Operation =
   | { readonly what: 'revoke-lease'; readonly lease: string; readonly keys: readonly JsonBytes[]; readonly keyCount: number };
 
 /** A value that the page showed. */
-export interface Seen {
+export interface DisplayedKeyRevision {
   readonly key: JsonBytes;
   /** The revision at which the value was written. */
   readonly revision: number;
 }
 
-export interface Transfer {
+export interface CopyMoveBatch {
   readonly what: 'copy' | 'move';
   /** All keys with this prefix; with `one`, this key alone. */
   readonly from: JsonBytes;
@@ -277,16 +277,16 @@ export interface Transfer {
 }
 
 /** A change of many keys. */
-export type Batch =
+export type KeyBatchOperation =
   | {
       readonly what: 'delete';
-      readonly ranges: readonly Root[];
+      readonly ranges: readonly AccessRange[];
       /** Keys in these ranges whose values the page showed. */
-      readonly seen?: readonly Seen[] | undefined;
+      readonly seen?: readonly DisplayedKeyRevision[] | undefined;
     }
-  | Transfer
+  | CopyMoveBatch
   /** Undoes a deletion: missing keys get their former values. */
-  | { readonly what: 'restore'; readonly ranges: readonly Root[]; readonly except: readonly JsonBytes[] };
+  | { readonly what: 'restore'; readonly ranges: readonly AccessRange[]; readonly except: readonly JsonBytes[] };
 
 export interface BatchPlan {
   /** The plan describes the keys at this revision. Keys that are written later are not changed. */
@@ -300,7 +300,7 @@ export interface BatchPlan {
   readonly inTheWay: readonly JsonBytes[];
 }
 
-export interface BatchLine {
+export interface BatchProgressMessage {
   readonly done: number;
   /** The number of keys that were skipped, since somebody else changed them after the plan was made. */
   readonly lost: number;
@@ -315,7 +315,7 @@ export interface BatchLine {
 export interface RunningBatch {
   readonly id: string;
   /** `back`: a copy or a move is taken back. */
-  readonly what: Batch['what'] | 'back';
+  readonly what: KeyBatchOperation['what'] | 'back';
   /** The first key or folder, and the number of all. */
   readonly key: JsonBytes;
   readonly ranges: number;
@@ -323,9 +323,9 @@ export interface RunningBatch {
 }
 
 /** A change of many keys that did not come to its end, or whose page was gone when it did. */
-export interface Interrupted {
+export interface InterruptedBatch {
   readonly id: string;
-  readonly batch: Exclude<Batch, { readonly what: 'restore' }>;
+  readonly batch: Exclude<KeyBatchOperation, { readonly what: 'restore' }>;
   /** The revision of its plan. */
   readonly revision: number;
   /** The number of changed keys. A few more may be changed. */
@@ -339,33 +339,33 @@ export interface Interrupted {
 }
 
 /** A change of users, roles or permissions. */
-export type Administration =
+export type AuthChangeRequest =
   /** With a permission, the user gets it from a new role of the same name. */
-  | { readonly what: 'add-user'; readonly name: string; readonly password: string; readonly permission?: Permission | undefined }
+  | { readonly what: 'add-user'; readonly name: string; readonly password: string; readonly permission?: ConsolePermission | undefined }
   | { readonly what: 'delete-user'; readonly name: string }
   | { readonly what: 'set-password'; readonly name: string; readonly password: string }
   | { readonly what: 'give-role' | 'take-role'; readonly name: string; readonly role: string }
-  | { readonly what: 'add-role'; readonly role: string; readonly permission?: Permission | undefined }
+  | { readonly what: 'add-role'; readonly role: string; readonly permission?: ConsolePermission | undefined }
   | { readonly what: 'delete-role'; readonly role: string }
-  | { readonly what: 'grant'; readonly role: string; readonly permission: Permission }
-  | { readonly what: 'revoke'; readonly role: string; readonly range: Root }
+  | { readonly what: 'grant'; readonly role: string; readonly permission: ConsolePermission }
+  | { readonly what: 'revoke'; readonly role: string; readonly range: AccessRange }
   /** Enables or disables authentication. */
   | { readonly what: 'switch'; readonly on: boolean };
 
 /** The question and the answer of each method. A stream answers with lines of JSON. */
-export interface Methods {
-  me: { ask: object; answer: Me };
+export interface ConsoleMethods {
+  me: { ask: object; answer: CurrentUserInfo };
   folder: {
-    ask: { readonly within: JsonRange; readonly prefix: JsonBytes; readonly separator: string; readonly limit?: number | undefined };
-    answer: FolderPage;
+    ask: { readonly within: JsonKeyRange; readonly prefix: JsonBytes; readonly separator: string; readonly limit?: number | undefined };
+    answer: PrefixListPage;
   };
-  counts: { ask: { readonly ranges: readonly Root[] }; answer: { readonly counts: readonly Count[] } };
+  counts: { ask: { readonly ranges: readonly AccessRange[] }; answer: { readonly counts: readonly KeyCountAtRevision[] } };
   key: {
     ask: { readonly key: JsonBytes; readonly revision?: number | undefined };
-    answer: { readonly pair?: Pair | undefined; readonly revision: number; readonly ttl?: number | undefined; readonly kind: ValueKind };
+    answer: { readonly pair?: JsonKeyValue | undefined; readonly revision: number; readonly ttl?: number | undefined; readonly kind: ValueKind };
   };
   render: {
-    ask: { readonly value: JsonBytes; readonly as: RenderKind; readonly schema?: string | undefined; readonly type?: string | undefined };
+    ask: { readonly value: JsonBytes; readonly as: ServerDecodedFormat; readonly schema?: string | undefined; readonly type?: string | undefined };
     answer: { readonly json: string };
   };
   /** The message types of a `.proto` file. */
@@ -383,22 +383,22 @@ export interface Methods {
       readonly ttl?: number | undefined;
       readonly lease?: string | undefined;
     };
-    answer: { readonly saved: boolean; readonly revision: number; readonly pair?: Pair | undefined };
+    answer: { readonly saved: boolean; readonly revision: number; readonly pair?: JsonKeyValue | undefined };
   };
   /** The remaining seconds of a lease; -1 if it has expired. */
   left: { ask: { readonly lease: string }; answer: { readonly ttl: number } };
   /** Lists the changes that would be made. With `asOf`, it uses the keys as an earlier plan did. */
-  plan: { ask: Batch & { readonly asOf?: number | undefined }; answer: BatchPlan };
+  plan: { ask: KeyBatchOperation & { readonly asOf?: number | undefined }; answer: BatchPlan };
   /** Makes the changes that were planned at a revision. With `back`, takes back those that were made. */
   carryOut: {
     ask: {
-      readonly batch: Batch;
+      readonly batch: KeyBatchOperation;
       readonly revision: number;
       readonly back?: boolean | undefined;
       /** Names the change for `stop`. The page repeats a change that it has lost under the same id. */
       readonly id?: string | undefined;
     };
-    answer: BatchLine;
+    answer: BatchProgressMessage;
   };
   /** Stops a change of many keys that a page of the same user has begun. */
   stop: { ask: { readonly id: string }; answer: object };
@@ -406,63 +406,63 @@ export interface Methods {
    * Changes of this user that can be finished or undone: interrupted ones, and the ended deletions
    * with these ids.
    */
-  interrupted: { ask: { readonly own: readonly string[] }; answer: { readonly changes: readonly Interrupted[] } };
+  interrupted: { ask: { readonly own: readonly string[] }; answer: { readonly changes: readonly InterruptedBatch[] } };
   /** The user does not want to finish or undo this change. */
-  forget: { ask: Pick<Interrupted, 'batch' | 'revision'>; answer: object };
+  forget: { ask: Pick<InterruptedBatch, 'batch' | 'revision'>; answer: object };
   history: {
     ask: { readonly key: JsonBytes };
-    answer: { readonly versions: readonly Version[]; readonly compacted: number; readonly more: boolean };
+    answer: { readonly versions: readonly KeyHistoryVersion[]; readonly compacted: number; readonly more: boolean };
   };
-  search: { ask: SearchQuery; answer: SearchLine };
+  search: { ask: SearchQuery; answer: SearchProgressMessage };
   feed: {
     ask: {
-      readonly ranges: readonly Root[];
-      readonly focus?: Focus | undefined;
+      readonly ranges: readonly AccessRange[];
+      readonly focus?: FeedFocus | undefined;
       readonly since?: number | undefined;
       /** The newest revision that the page has seen. */
       readonly seen?: number | undefined;
       /** The newest proof of the store that the page has. */
       readonly proof?: string | undefined;
     };
-    answer: FeedLine;
+    answer: FeedMessage;
   };
-  cluster: { ask: object; answer: ClusterState };
-  figures: { ask: object; answer: { readonly members: readonly Figures[] } };
+  cluster: { ask: object; answer: ClusterOverview };
+  figures: { ask: object; answer: { readonly members: readonly MemberMetricsSample[] } };
   leases: {
     ask: { readonly after?: string | undefined };
-    answer: { readonly leases: readonly LeaseLine[]; readonly total: number; readonly next?: string | undefined };
+    answer: { readonly leases: readonly LeaseSummary[]; readonly total: number; readonly next?: string | undefined };
   };
-  locks: { ask: object; answer: { readonly locks: readonly LockLine[]; readonly looked: number; readonly leases: number } };
+  locks: { ask: object; answer: { readonly locks: readonly LockSummary[]; readonly looked: number; readonly leases: number } };
   users: {
     ask: object;
     answer: {
       readonly enabled: boolean;
       readonly users: readonly { readonly name: string; readonly roles: readonly string[] }[];
-      readonly roles: readonly { readonly name: string; readonly permissions: readonly Permission[] }[];
+      readonly roles: readonly { readonly name: string; readonly permissions: readonly ConsolePermission[] }[];
     };
   };
   may: {
-    ask: { readonly user: string; readonly range: Root; readonly write: boolean };
+    ask: { readonly user: string; readonly range: AccessRange; readonly write: boolean };
     answer: { readonly may: boolean; readonly roles: readonly string[] };
   };
-  administer: { ask: Administration; answer: object };
-  operate: { ask: Operation; answer: { readonly text: string } };
-  ticket: { ask: Download; answer: { readonly path: string } };
+  administer: { ask: AuthChangeRequest; answer: object };
+  operate: { ask: AdminOperation; answer: { readonly text: string } };
+  ticket: { ask: DownloadRequest; answer: { readonly path: string } };
 }
 
-export type MethodName = keyof Methods;
-export type Ask<M extends MethodName> = Methods[M]['ask'];
-export type Answer<M extends MethodName> = Methods[M]['answer'];
+export type ConsoleMethodName = keyof ConsoleMethods;
+export type ConsoleParams<M extends ConsoleMethodName> = ConsoleMethods[M]['ask'];
+export type ConsoleResponse<M extends ConsoleMethodName> = ConsoleMethods[M]['answer'];
 
 /** The kind of a value, by its first bytes. The page distinguishes the kinds of text. */
 export type ValueKind = 'text' | 'kubernetes' | 'binary';
-export type RenderKind = 'kubernetes' | 'proto';
+export type ServerDecodedFormat = 'kubernetes' | 'proto';
 
 /** What is added to the reason when a change got no answer. */
-export const notKnown = 'Whether anything was changed is not known: look before you try again.';
+export const unknownOutcomeSuffix = 'Whether anything was changed is not known: look before you try again.';
 
 /** The answer to a question that failed. */
-export interface Failure {
+export interface ConsoleErrorResponse {
   readonly error: string;
   /** The change may have been made: its answer was lost. */
   readonly mayBeDone?: boolean | undefined;

@@ -12,9 +12,9 @@ import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { KV } from '../api/gen/methods.ts';
 import { errors, RpcError } from '../api/status.ts';
 import { emptyBytes, keyAfter } from '../base/bytes.ts';
-import { callMs, type ClusterAccess } from './access.ts';
-import { BadQuestion, hexOf, rangeOf, rootOf, type WireRange } from './bytes.ts';
-import type { Root } from './protocol.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
+import { BadRequest, idToHex, parseWireRange, toAccessRange, type WireRange } from './bytes.ts';
+import type { AccessRange } from './protocol.ts';
 
 /** Members answer this at once, even without a leader. Longest wait of a page that is loading, ms. */
 const statusMs = 2_000;
@@ -32,20 +32,20 @@ const sampledKeys = 5;
 const endBytesMax = 1024;
 
 /** Returns the id of the cluster; empty if it does not answer. */
-export async function reachedCluster({ client }: ClusterAccess, signal: AbortSignal): Promise<string> {
+export async function fetchConnectedClusterId({ client }: ClusterAccess, signal: AbortSignal): Promise<string> {
   const status = await client.status({ timeoutMs: statusMs, signal }).catch(() => undefined);
-  return status?.header === undefined ? '' : hexOf(status.header.clusterId);
+  return status?.header === undefined ? '' : idToHex(status.header.clusterId);
 }
 
 interface Proof {
-  readonly range: Root;
+  readonly range: AccessRange;
   readonly revision: number;
   readonly keysOnly: boolean;
   readonly hash: string;
 }
 
 /** What a proof of the store says about the cluster that the console reaches. */
-export interface Proven {
+export interface StoreIdentityProof {
   /** Names the cluster and its past, as the page sends it with each change. */
   readonly proof: string;
   readonly revision: number;
@@ -56,16 +56,16 @@ export interface Proven {
  * @param before  the last proof, or an empty text
  * @throws RpcError
  */
-export async function provenStore(access: ClusterAccess, range: WireRange, before: string, signal: AbortSignal): Promise<Proven> {
+export async function createStoreIdentityProof(access: ClusterAccess, range: WireRange, before: string, signal: AbortSignal): Promise<StoreIdentityProof> {
   if (before !== '') {
     // The visitor may have lost the right to read these keys, and their values may have grown.
-    const same = await prove(access, proofIn(before.split('/')[1] ?? ''), signal).catch(() => undefined);
+    const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
     // Most of them may be deleted.
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
   // On a slow way, large values do not arrive in time.
-  const sample = await access.client.call(KV.range, { ...range, limit: sampledKeys }, { timeoutMs: callMs, signal }).catch(() => undefined);
-  const chosen = { range: rootOf(range), keysOnly: sample === undefined || takeTooMuch(sample.kvs) };
+  const sample = await access.client.call(KV.range, { ...range, limit: sampledKeys }, { timeoutMs: clusterCallTimeoutMs, signal }).catch(() => undefined);
+  const chosen = { range: toAccessRange(range), keysOnly: sample === undefined || exceedsValueBudget(sample.kvs) };
   try {
     return await prove(access, chosen, signal);
   } catch (error) {
@@ -79,27 +79,27 @@ async function prove(
   { client }: ClusterAccess,
   { range, keysOnly }: Pick<Proof, 'range' | 'keysOnly'>,
   signal: AbortSignal,
-): Promise<Proven & { readonly keys: number }> {
-  const read = rangeOf(range);
-  const { kvs, header } = await client.call(KV.range, { ...read, limit: provingKeys, keysOnly }, { timeoutMs: callMs, signal });
+): Promise<StoreIdentityProof & { readonly keys: number }> {
+  const read = parseWireRange(range);
+  const { kvs, header } = await client.call(KV.range, { ...read, limit: provingKeys, keysOnly }, { timeoutMs: clusterCallTimeoutMs, signal });
   const revision = header?.revision ?? 0;
-  const isLarge = takeTooMuch(kvs);
+  const isLarge = exceedsValueBudget(kvs);
   const last = kvs.at(-1);
   // In a range without its end, etcd counts all keys at each read.
   const hasEnd = last !== undefined && kvs.length === provingKeys && last.key.length <= endBytesMax;
   const proof: Proof = {
-    range: hasEnd ? rootOf({ key: read.key, rangeEnd: keyAfter(last.key) }) : range,
+    range: hasEnd ? toAccessRange({ key: read.key, rangeEnd: keyAfter(last.key) }) : range,
     revision,
     keysOnly: keysOnly || isLarge,
-    hash: hashOf(kvs, keysOnly || isLarge),
+    hash: hashKeyValues(kvs, keysOnly || isLarge),
   };
   const text = Buffer.from(JSON.stringify(proof)).toString('base64url');
-  return { proof: `${hexOf(header?.clusterId ?? 0n)}/${text}`, revision, keys: kvs.length };
+  return { proof: `${idToHex(header?.clusterId ?? 0n)}/${text}`, revision, keys: kvs.length };
 }
 
-const takeTooMuch = (kvs: readonly KeyValue[]): boolean => kvs.reduce((sum, { value }) => sum + value.length, 0) > valuesBytes;
+const exceedsValueBudget = (kvs: readonly KeyValue[]): boolean => kvs.reduce((sum, { value }) => sum + value.length, 0) > valuesBytes;
 
-function hashOf(kvs: readonly KeyValue[], keysOnly: boolean): string {
+function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
   const hash = createHash('sha256');
   for (const { key, createRevision, modRevision, version, ...rest } of kvs) {
     // Without the values, etcd from 3.7 on sends no leases.
@@ -115,14 +115,14 @@ function hashOf(kvs: readonly KeyValue[], keysOnly: boolean): string {
  * if the page does not know it
  * @throws RpcError if no member answers: whoever answers next may belong to another cluster
  */
-export async function isOtherCluster(access: ClusterAccess, shown: string | undefined, signal: AbortSignal): Promise<boolean> {
+export async function isConnectedToOtherCluster(access: ClusterAccess, shown: string | undefined, signal: AbortSignal): Promise<boolean> {
   if (shown === undefined || shown === '') return false;
   const [id, proof = ''] = shown.split('/');
   try {
-    const past = proof === '' ? undefined : await comparePast(access, proofIn(proof), signal);
+    const past = proof === '' ? undefined : await compareHistory(access, parseProof(proof), signal);
     if (past !== undefined) return !past.isSame || (past.id ?? id) !== id;
-    const { header } = await access.client.status({ timeoutMs: callMs, signal });
-    return header !== undefined && hexOf(header.clusterId) !== id;
+    const { header } = await access.client.status({ timeoutMs: clusterCallTimeoutMs, signal });
+    return header !== undefined && idToHex(header.clusterId) !== id;
   } catch (error) {
     // Nothing was changed yet.
     throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
@@ -130,29 +130,29 @@ export async function isOtherCluster(access: ClusterAccess, shown: string | unde
 }
 
 /** Whether the cluster has the same id as in this proof, and another past. */
-export async function isReplaced(access: ClusterAccess, shown: string, signal: AbortSignal): Promise<boolean> {
+export async function isStoreReplaced(access: ClusterAccess, shown: string, signal: AbortSignal): Promise<boolean> {
   const [id, proof = ''] = shown.split('/');
-  const past = proof === '' ? undefined : await comparePast(access, proofIn(proof), signal);
-  return past !== undefined && !past.isSame && (past.id ?? (await reachedCluster(access, signal))) === id;
+  const past = proof === '' ? undefined : await compareHistory(access, parseProof(proof), signal);
+  return past !== undefined && !past.isSame && (past.id ?? (await fetchConnectedClusterId(access, signal))) === id;
 }
 
-/** @throws BadQuestion */
-function proofIn(text: string): Proof {
+/** @throws BadRequest */
+function parseProof(text: string): Proof {
   try {
     const proof = JSON.parse(Buffer.from(text, 'base64url').toString()) as Proof;
     if (Number.isSafeInteger(proof.revision) && proof.revision > 0) return proof;
   } catch {
     // It was not made here.
   }
-  throw new BadQuestion('the proof of the store is none');
+  throw new BadRequest('the proof of the store is none');
 }
 
 /** The error for a change that was meant for another cluster than the console reaches. */
-export class OtherCluster extends Error {
+export class ClusterMismatchError extends Error {
   override readonly message = 'The console reaches another cluster now: nothing was changed there.';
 }
 
-interface Past {
+interface HistoryComparison {
   /** The id of the cluster that answered, if it named it. */
   readonly id: string | undefined;
   readonly isSame: boolean;
@@ -162,28 +162,28 @@ interface Past {
  * Returns undefined if nobody can tell: the revision is compacted, or the visitor lost the right to
  * read these keys.
  */
-async function comparePast({ client }: ClusterAccess, proof: Proof, signal: AbortSignal): Promise<Past | undefined> {
+async function compareHistory({ client }: ClusterAccess, proof: Proof, signal: AbortSignal): Promise<HistoryComparison | undefined> {
   const { revision, keysOnly, hash } = proof;
-  const request = { ...rangeOf(proof.range), revision, keysOnly, limit: provingKeys };
-  const read = async (serializable: boolean): Promise<Past> => {
-    const { kvs, header } = await client.call(KV.range, { ...request, serializable }, { timeoutMs: callMs, signal });
+  const request = { ...parseWireRange(proof.range), revision, keysOnly, limit: provingKeys };
+  const read = async (serializable: boolean): Promise<HistoryComparison> => {
+    const { kvs, header } = await client.call(KV.range, { ...request, serializable }, { timeoutMs: clusterCallTimeoutMs, signal });
     // A gRPC proxy may send 0.
     const id = header?.clusterId || undefined;
-    return { id: id === undefined ? undefined : hexOf(id), isSame: hashOf(kvs, keysOnly) === hash };
+    return { id: id === undefined ? undefined : idToHex(id), isSame: hashKeyValues(kvs, keysOnly) === hash };
   };
   try {
     try {
       return await read(true);
     } catch (error) {
-      if (!isFuture(error)) throw error;
+      if (!isFutureRevisionError(error)) throw error;
       // This member may be behind the others. A linearizable read is never older than what was seen.
       return await read(false);
     }
   } catch (error) {
-    if (isFuture(error)) return { id: undefined, isSame: false };
+    if (isFutureRevisionError(error)) return { id: undefined, isSame: false };
     if (error instanceof RpcError) return undefined;
     throw error;
   }
 }
 
-const isFuture = (error: unknown): boolean => error instanceof RpcError && error.message === errors.futureRev.message;
+const isFutureRevisionError = (error: unknown): boolean => error instanceof RpcError && error.message === errors.futureRev.message;

@@ -3,12 +3,12 @@ import { KV } from '../api/gen/methods.ts';
 import { keyAfter } from '../base/bytes.ts';
 import type { RangeRequest, RangeResponse } from '../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError } from '../api/status.ts';
-import { reasonOf } from '../client/errors.ts';
-import { callMs, type ClusterAccess } from './access.ts';
+import { etcdErrorName } from '../client/errors.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { type WireRange } from './bytes.ts';
-import { hasOthers, isLeaderless, useLed } from './methods/trouble.ts';
+import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/trouble.ts';
 
 /** After a read found no quorum, the visitor's reads do not wait for one for this long, ms. */
 const leaderlessMs = 5_000;
@@ -25,34 +25,34 @@ const pageKeysMax = 4_096;
 const pageBytes = 128 * 1024;
 
 /** The time on the monotonic clock until which a visitor's reads go without a quorum. */
-const leaderless = new WeakMap<ClusterAccess, number>();
+const leaderlessUntil = new WeakMap<ClusterAccess, number>();
 
 /**
  * Visitors whose last read had a quorum. For the others, it is first asked whether there is a leader:
  * without one, members hold reads back until their timeout.
  */
-const served = new WeakSet<ClusterAccess>();
+const lastReadHadQuorum = new WeakSet<ClusterAccess>();
 
 /** Reads linearizably; if the cluster has no leader, reads what one member has. */
-export async function readRange(access: ClusterAccess, request: Init<RangeRequest>, signal?: AbortSignal): Promise<RangeResponse> {
-  const options = { timeoutMs: callMs, signal };
+export async function readRangeWithStaleFallback(access: ClusterAccess, request: MessageInit<RangeRequest>, signal?: AbortSignal): Promise<RangeResponse> {
+  const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const serializable = { ...request, serializable: true };
   // When there is a leader again, a member may still be behind what the page has shown.
-  if ((leaderless.get(access) ?? 0) > performance.now() && (await isLeaderless(access, options)))
+  if ((leaderlessUntil.get(access) ?? 0) > performance.now() && (await isClusterLeaderless(access, options)))
     return access.client.call(KV.range, serializable, options);
   try {
     const read = access.client.call(KV.range, request, options);
-    if (!served.has(access) && (await Promise.race([read.then(() => false), isLeaderless(access, options)])))
+    if (!lastReadHadQuorum.has(access) && (await Promise.race([read.then(() => false), isClusterLeaderless(access, options)])))
       throw new RpcError(errors.noLeader);
     const answer = await read;
-    served.add(access);
+    lastReadHadQuorum.add(access);
     return answer;
   } catch (error) {
     if (signal?.aborted === true || !isWithoutQuorum(error)) throw error;
-    served.delete(access);
+    lastReadHadQuorum.delete(access);
   }
   // One member may have lost the others, who go on: it would answer with old data.
-  if (hasOthers(access) && (await useLed(access, options))) {
+  if (hasAlternativeEndpoints(access) && (await useEndpointsWithLeader(access, options))) {
     try {
       return await access.client.call(KV.range, request, options);
     } catch (error) {
@@ -61,17 +61,17 @@ export async function readRange(access: ClusterAccess, request: Init<RangeReques
     }
   }
   const answer = await access.client.call(KV.range, serializable, options);
-  leaderless.set(access, performance.now() + leaderlessMs);
+  leaderlessUntil.set(access, performance.now() + leaderlessMs);
   return answer;
 }
 
 /** Whether a read was not answered, or only a learner could answer it. */
 function isWithoutQuorum(error: unknown): boolean {
   if (!(error instanceof RpcError)) return false;
-  return error.code === Code.DeadlineExceeded || error.code === Code.Unavailable || reasonOf(error.status) === 'notSupportedForLearner';
+  return error.code === Code.DeadlineExceeded || error.code === Code.Unavailable || etcdErrorName(error.status) === 'notSupportedForLearner';
 }
 
-export interface Page {
+export interface KeyValuePage {
   readonly kvs: readonly KeyValue[];
   /** The number of keys in the whole range when the read began. */
   readonly total: number;
@@ -81,11 +81,11 @@ export interface Page {
  * Reads all pairs of a range at one revision. If that revision is compacted meanwhile, and the
  * caller did not name it, the rest is read at a later one.
  */
-export async function* pagesOf(
+export async function* readRangePages(
   access: ClusterAccess,
   range: WireRange,
   options: { readonly keysOnly: boolean; readonly signal: AbortSignal; readonly revision?: number },
-): AsyncGenerator<Page, void> {
+): AsyncGenerator<KeyValuePage, void> {
   const { keysOnly, signal } = options;
   let { key } = range;
   let revision = options.revision ?? 0;
@@ -93,7 +93,7 @@ export async function* pagesOf(
   for (let limit = pageKeysMin; ;) {
     let page: RangeResponse;
     try {
-      page = await readRange(access, { ...range, key, limit, revision, keysOnly }, signal);
+      page = await readRangeWithStaleFallback(access, { ...range, key, limit, revision, keysOnly }, signal);
     } catch (error) {
       if (revision === 0 || options.revision !== undefined || !(error instanceof RpcError) || error.message !== errors.compacted.message)
         throw error;

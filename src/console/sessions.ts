@@ -11,7 +11,7 @@ const sessionsMax = 100;
 /** A session ends after this time without a request, ms. */
 const idleMs = 8 * 3_600_000;
 
-export interface Session {
+export interface ConsoleSession {
   readonly access: ClusterAccess;
   /**
    * The session belongs to the address that the program printed, and lasts as long as the console.
@@ -22,13 +22,13 @@ export interface Session {
 
 const keyOf = (token: string): string => createHash('sha256').update(token).digest('hex');
 
-export class Sessions {
+export class ConsoleSessionStore {
   readonly #clock: Clock;
   /**
    * The keys are digests of the tokens, so that the time of a look-up reveals nothing about a
    * token.
    */
-  readonly #byToken = new Map<string, Session>();
+  readonly #byToken = new Map<string, ConsoleSession>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -45,7 +45,7 @@ export class Sessions {
     return token;
   }
 
-  find(token: string): Session | undefined {
+  find(token: string): ConsoleSession | undefined {
     const key = keyOf(token);
     const session = this.#byToken.get(key);
     if (session === undefined) return undefined;

@@ -1,7 +1,7 @@
 /** The flags with which a member starts that was added to a running cluster. */
 
 /** The name that its user replaces. */
-const newName = 'NAME';
+const namePlaceholder = 'NAME';
 
 export interface NamedMember {
   readonly id: string;
@@ -10,7 +10,7 @@ export interface NamedMember {
   readonly peerUrls: readonly string[];
 }
 
-export function startFlags({ id, peerUrls }: NamedMember, members: readonly NamedMember[]): string {
-  const initial = members.flatMap((m) => m.peerUrls.map((url) => `${m.id === id ? newName : m.name || m.id}=${url}`));
-  return `--name ${newName} --initial-advertise-peer-urls '${peerUrls.join(',')}' --initial-cluster '${initial.join(',')}' --initial-cluster-state existing`;
+export function formatNewMemberFlags({ id, peerUrls }: NamedMember, members: readonly NamedMember[]): string {
+  const initial = members.flatMap((m) => m.peerUrls.map((url) => `${m.id === id ? namePlaceholder : m.name || m.id}=${url}`));
+  return `--name ${namePlaceholder} --initial-advertise-peer-urls '${peerUrls.join(',')}' --initial-cluster '${initial.join(',')}' --initial-cluster-state existing`;
 }

@@ -1,46 +1,46 @@
 /** Recognises the kind of a value, and decodes it. */
 import { isUtf8 } from 'node:buffer';
-import { jsonOf } from '../decode/json-text.ts';
-import { decodeKubernetes, isKubernetes } from '../decode/kubernetes.ts';
-import { BadQuestion } from './bytes.ts';
-import type { RenderKind, ValueKind } from './protocol.ts';
+import { stringifyDecodedJson } from '../decode/json-text.ts';
+import { decodeKubernetes, isKubernetesProtobuf } from '../decode/kubernetes.ts';
+import { BadRequest } from './bytes.ts';
+import type { ServerDecodedFormat, ValueKind } from './protocol.ts';
 
-export function kindOf(value: Uint8Array): ValueKind {
-  if (isKubernetes(value)) return 'kubernetes';
+export function detectValueKind(value: Uint8Array): ValueKind {
+  if (isKubernetesProtobuf(value)) return 'kubernetes';
   return isUtf8(value) && !value.includes(0) ? 'text' : 'binary';
 }
 
 /**
  * Returns the content as JSON in one line.
- * @throws BadQuestion for a value that cannot be decoded
+ * @throws BadRequest for a value that cannot be decoded
  */
-export async function render(
+export async function decodeValueToJson(
   value: Uint8Array,
-  as: RenderKind,
+  as: ServerDecodedFormat,
   proto: { readonly schema: string; readonly type: string },
 ): Promise<string> {
   switch (as) {
     case 'kubernetes':
-      return jsonOf(decoded(() => decodeKubernetes(value)));
+      return stringifyDecodedJson(mapDecodeErrors(() => decodeKubernetes(value)));
     case 'proto': {
       const { decodeProto } = await import('../decode/proto.ts');
-      return jsonOf(decoded(() => decodeProto(value, proto.schema, proto.type)));
+      return stringifyDecodedJson(mapDecodeErrors(() => decodeProto(value, proto.schema, proto.type)));
     }
     default:
-      throw new BadQuestion('there is no such form');
+      throw new BadRequest('there is no such form');
   }
 }
 
-export async function typesOf(schema: string): Promise<readonly string[]> {
-  const { protoTypes } = await import('../decode/proto.ts');
-  return decoded(() => protoTypes(schema));
+export async function listSchemaMessageTypes(schema: string): Promise<readonly string[]> {
+  const { listProtoMessageTypes } = await import('../decode/proto.ts');
+  return mapDecodeErrors(() => listProtoMessageTypes(schema));
 }
 
 /** Reports a value that cannot be decoded as the visitor's error, not the console's. */
-function decoded<T>(work: () => T): T {
+function mapDecodeErrors<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw new BadQuestion((error as Error).message);
+    throw new BadRequest((error as Error).message);
   }
 }

@@ -3,7 +3,7 @@
  * marks real bytes with the tag "expected conversion to base64".
  */
 import { isUtf8 } from 'node:buffer';
-import { DecodeError } from '../api/proto-io.ts';
+import { ProtoDecodeError } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
 
 /** Deepest nesting that is accepted. */
@@ -26,12 +26,12 @@ export function isCbor(value: Uint8Array): boolean {
 
 /**
  * Decodes a value. Maps become `Map`, integers beyond 2^53 `bigint`; other tags are dropped.
- * @throws DecodeError
+ * @throws ProtoDecodeError
  */
 export function decodeCbor(value: Uint8Array): unknown {
   const reader = new CborReader(asBuffer(value));
   const content = reader.item(0, 'text');
-  if (reader.at !== value.length) throw new DecodeError('invalid CBOR: more bytes follow the value');
+  if (reader.at !== value.length) throw new ProtoDecodeError('invalid CBOR: more bytes follow the value');
   return content;
 }
 
@@ -44,7 +44,7 @@ class CborReader {
   }
 
   #take(length: number): Buffer {
-    if (length > this.#bytes.length - this.at) throw new DecodeError('invalid CBOR: the value is truncated');
+    if (length > this.#bytes.length - this.at) throw new ProtoDecodeError('invalid CBOR: the value is truncated');
     this.at += length;
     return this.#bytes.subarray(this.at - length, this.at);
   }
@@ -56,7 +56,7 @@ class CborReader {
 
   #argument(info: number): bigint {
     if (info < 24) return BigInt(info);
-    if (info > 27) throw new DecodeError('invalid CBOR: reserved length');
+    if (info > 27) throw new ProtoDecodeError('invalid CBOR: reserved length');
     const bytes = this.#take(1 << (info - 24));
     return info === 27 ? bytes.readBigUInt64BE() : BigInt(bytes.readUIntBE(0, bytes.length));
   }
@@ -74,27 +74,27 @@ class CborReader {
     const chunks: Buffer[] = [];
     this.#each(info, () => {
       const [kind, length] = this.#head();
-      if (kind !== major) throw new DecodeError('invalid CBOR: a chunk of a string has another type');
+      if (kind !== major) throw new ProtoDecodeError('invalid CBOR: a chunk of a string has another type');
       chunks.push(this.#take(Number(this.#argument(length))));
     });
     return Buffer.concat(chunks);
   }
 
   item(depth: number, bytesAs: BytesAs): unknown {
-    if (depth > depthMax) throw new DecodeError('the CBOR nests too deep');
+    if (depth > depthMax) throw new ProtoDecodeError('the CBOR nests too deep');
     const [major, info] = this.#head();
     switch (major) {
       case Major.Unsigned:
-        return plain(this.#argument(info));
+        return narrowBigint(this.#argument(info));
       case Major.Negative:
-        return plain(-1n - this.#argument(info));
+        return narrowBigint(-1n - this.#argument(info));
       case Major.Bytes: {
         const bytes = this.#string(major, info);
         return bytes.toString(bytesAs !== 'text' ? bytesAs : isUtf8(bytes) ? 'utf8' : 'base64');
       }
       case Major.Text: {
         const bytes = this.#string(major, info);
-        if (!isUtf8(bytes)) throw new DecodeError('invalid CBOR: a text string is not UTF-8');
+        if (!isUtf8(bytes)) throw new ProtoDecodeError('invalid CBOR: a text string is not UTF-8');
         return bytes.toString('utf8');
       }
       case Major.List: {
@@ -116,7 +116,7 @@ class CborReader {
 
   #key(depth: number): unknown {
     const key = this.item(depth, 'text');
-    if (typeof key === 'object' && key !== null) throw new DecodeError('the CBOR has a list or a map as a key');
+    if (typeof key === 'object' && key !== null) throw new ProtoDecodeError('the CBOR has a list or a map as a key');
     return key;
   }
 
@@ -124,9 +124,9 @@ class CborReader {
     if (tag !== Tag.Bignum && tag !== Tag.NegativeBignum) return this.item(depth, encodings[tag] ?? bytesAs);
     const [major, info] = this.#head();
     const bytes = major === Major.Bytes ? this.#string(major, info) : undefined;
-    if (bytes === undefined || bytes.length > bignumBytesMax) throw new DecodeError('invalid CBOR: a bignum is malformed or too long');
+    if (bytes === undefined || bytes.length > bignumBytesMax) throw new ProtoDecodeError('invalid CBOR: a bignum is malformed or too long');
     const magnitude = BigInt(`0x0${bytes.toString('hex')}`);
-    return plain(tag === Tag.Bignum ? magnitude : -1n - magnitude);
+    return narrowBigint(tag === Tag.Bignum ? magnitude : -1n - magnitude);
   }
 
   #simple(info: number): unknown {
@@ -135,12 +135,12 @@ class CborReader {
     if (info === 25) return float16(this.#take(2).readUInt16BE());
     if (info === 26) return this.#take(4).readFloatBE();
     if (info === 27) return this.#take(8).readDoubleBE();
-    throw new DecodeError('invalid CBOR: unknown simple value');
+    throw new ProtoDecodeError('invalid CBOR: unknown simple value');
   }
 }
 
 /** A `bigint` only when a number would lose digits. */
-function plain(value: bigint): number | bigint {
+function narrowBigint(value: bigint): number | bigint {
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 

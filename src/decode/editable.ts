@@ -2,15 +2,15 @@
  * Converts stored values to text that a person can edit, and edited text back to the value's
  * original format.
  */
-import { equalBytes, utf8, utf8Text } from '../base/bytes.ts';
+import { equalBytes, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import { compactJson, indentedJson, spacedJson } from './json-layout.ts';
-import { checkJson, parseJson } from './json-text.ts';
-import { endedAs } from './line-end.ts';
+import { validateJson, parseJsonTree } from './json-text.ts';
+import { stripAddedFinalNewline } from './line-end.ts';
 import { encodeMsgpack } from './msgpack.ts';
-import type { Decoded } from './values.ts';
+import type { DecodedValue } from './values.ts';
 import { parseYaml } from './yaml-text.ts';
 
-export interface Editable {
+export interface EditableValue {
   readonly text: string;
   /** The file name extension for this text. */
   readonly ending: string;
@@ -28,17 +28,17 @@ const readOnly = {
   encrypted: "the value is encrypted: change it with 'kubectl edit'",
 } as const;
 
-export function editable(value: Uint8Array, decoded: Decoded): Editable {
+export function toEditableValue(value: Uint8Array, decoded: DecodedValue): EditableValue {
   switch (decoded.form) {
     case 'json':
-      return json(utf8Text(value));
+      return jsonEditable(utf8Text(value));
     case 'yaml':
-      return asItIs(utf8Text(value), '.yaml', parseYaml);
+      return verbatimEditable(utf8Text(value), '.yaml', parseYaml);
     case 'text':
-      return asItIs(utf8Text(value), '', () => undefined);
+      return verbatimEditable(utf8Text(value), '', () => undefined);
     case 'msgpack': {
       const text = `${indentedJson(decoded.json())}\n`;
-      const bytesOf = (changed: string): Uint8Array => encodeMsgpack(parseJson(changed));
+      const bytesOf = (changed: string): Uint8Array => encodeMsgpack(parseJsonTree(changed));
       const exact = { text, ending: '.json', bytesOf };
       return equalBytes(bytesOf(text), value) ? exact : { ...exact, readOnly: 'this MessagePack has more than JSON can say' };
     }
@@ -47,22 +47,22 @@ export function editable(value: Uint8Array, decoded: Decoded): Editable {
   }
 }
 
-function asItIs(text: string, ending: string, check: (text: string) => unknown): Editable {
+function verbatimEditable(text: string, ending: string, check: (text: string) => unknown): EditableValue {
   const bytesOf = (changed: string): Uint8Array => {
     check(changed);
-    return endedAs(utf8(text), utf8(changed));
+    return stripAddedFinalNewline(utf8Bytes(text), utf8Bytes(changed));
   };
   return { text, ending, bytesOf };
 }
 
 /** Shows one-line JSON with one item per line, and stores it as one line again. */
-function json(text: string): Editable {
+function jsonEditable(text: string): EditableValue {
   const [, line = '', end = ''] = /^([\s\S]*?)(\n?)$/.exec(text) ?? [];
   const write = [compactJson, spacedJson].find((style) => style(line) === line);
-  if (write === undefined) return asItIs(text, '.json', checkJson);
+  if (write === undefined) return verbatimEditable(text, '.json', validateJson);
   const bytesOf = (changed: string): Uint8Array => {
-    checkJson(changed);
-    return utf8(write(changed) + end);
+    validateJson(changed);
+    return utf8Bytes(write(changed) + end);
   };
   return { text: `${indentedJson(line)}\n`, ending: '.json', bytesOf };
 }

@@ -10,7 +10,7 @@
 const indentedMax = 64 * 1024 * 1024;
 
 /** Length of one piece of output, in characters. */
-const pieceLength = 1024 * 1024;
+const chunkLength = 1024 * 1024;
 
 const space = /("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g;
 
@@ -27,7 +27,7 @@ export function spacedJson(text: string): string {
 /** Puts each item of a JSON text on its own line. */
 export function indentedJson(text: string): string {
   let out = '';
-  for (const piece of indentedPieces(text, pieceLength)) {
+  for (const piece of indentedJsonChunks(text, chunkLength)) {
     out += piece;
     if (out.length > indentedMax) return compactJson(text);
   }
@@ -36,25 +36,25 @@ export function indentedJson(text: string): string {
 
 const [quote, backslash, comma, colon] = [0x22, 0x5c, 0x2c, 0x3a];
 
-export const opens = (c: number): boolean => c === 0x7b || c === 0x5b;
-export const closes = (c: number): boolean => c === 0x7d || c === 0x5d;
-const isBlank = (c: number): boolean => c === 0x20 || (c >= 9 && c <= 13);
-const isSign = (c: number): boolean => c === comma || c === colon || opens(c) || closes(c);
+export const isJsonOpenBracket = (c: number): boolean => c === 0x7b || c === 0x5b;
+export const isJsonCloseBracket = (c: number): boolean => c === 0x7d || c === 0x5d;
+const isWhitespace = (c: number): boolean => c === 0x20 || (c >= 9 && c <= 13);
+const isPunctuation = (c: number): boolean => c === comma || c === colon || isJsonOpenBracket(c) || isJsonCloseBracket(c);
 
 /** The position of the next token, or the end of the text. */
-export function blankEnd(text: string, at: number): number {
-  while (isBlank(text.charCodeAt(at))) at++;
+export function skipJsonWhitespace(text: string, at: number): number {
+  while (isWhitespace(text.charCodeAt(at))) at++;
   return at;
 }
 
 /** The end of the token that begins at `at`. */
-export function tokenEnd(text: string, at: number): number {
+export function jsonTokenEnd(text: string, at: number): number {
   const first = text.charCodeAt(at);
-  if (isSign(first)) return at + 1;
+  if (isPunctuation(first)) return at + 1;
   if (first !== quote) {
     for (at++; at < text.length; at++) {
       const c = text.charCodeAt(at);
-      if (isSign(c) || isBlank(c) || c === quote) return at;
+      if (isPunctuation(c) || isWhitespace(c) || c === quote) return at;
     }
     return at;
   }
@@ -70,45 +70,45 @@ export function tokenEnd(text: string, at: number): number {
  * The result of `indentedJson` in pieces of whole lines, each at least `length` long, so that the
  * first can be shown before the last exists.
  */
-export function* indentedPieces(text: string, length: number): Generator<string, void> {
+export function* indentedJsonChunks(text: string, length: number): Generator<string, void> {
   let out = '';
   let indent = '\n';
   /** The punctuation before this token; 0 after a name, number or string. */
   let before = 0;
-  for (let at = blankEnd(text, 0); at < text.length;) {
-    const end = tokenEnd(text, at);
+  for (let at = skipJsonWhitespace(text, 0); at < text.length;) {
+    const end = jsonTokenEnd(text, at);
     const c = text.charCodeAt(at);
-    const opened = opens(before);
-    if (closes(c)) indent = indent.slice(0, -2);
-    if (closes(c) ? !opened : opened || before === comma) {
+    const opened = isJsonOpenBracket(before);
+    if (isJsonCloseBracket(c)) indent = indent.slice(0, -2);
+    if (isJsonCloseBracket(c) ? !opened : opened || before === comma) {
       if (out.length >= length) {
         yield `${out}\n`;
         out = indent.slice(1);
       } else out += indent;
     }
     out += c === colon ? ': ' : text.slice(at, end);
-    if (opens(c)) indent += '  ';
-    before = isSign(c) ? c : 0;
-    at = blankEnd(text, end);
+    if (isJsonOpenBracket(c)) indent += '  ';
+    before = isPunctuation(c) ? c : 0;
+    at = skipJsonWhitespace(text, end);
   }
   if (out !== '') yield out;
 }
 
 /** The punctuation character at a position; the same number for all other tokens. */
-function signAt(text: string, at: number): number {
+function punctuationAt(text: string, at: number): number {
   const c = text.charCodeAt(at);
-  return isSign(c) ? c : quote;
+  return isPunctuation(c) ? c : quote;
 }
 
 /** The usual whitespace between two kinds of tokens in a text. */
-class Blanks {
+class WhitespaceStyle {
   readonly #counts = new Map<number, Map<string, number>>();
 
   constructor(text: string) {
     let before = 0;
     let end = 0;
-    for (let at = blankEnd(text, 0); at < text.length; at = blankEnd(text, end)) {
-      const sign = signAt(text, at);
+    for (let at = skipJsonWhitespace(text, 0); at < text.length; at = skipJsonWhitespace(text, end)) {
+      const sign = punctuationAt(text, at);
       for (const place of [before * 128 + sign, before * 128]) {
         const counts = this.#counts.get(place) ?? new Map<string, number>();
         const blank = text.slice(end, at);
@@ -116,14 +116,14 @@ class Blanks {
         this.#counts.set(place, counts);
       }
       before = sign;
-      end = tokenEnd(text, at);
+      end = jsonTokenEnd(text, at);
     }
   }
 
   between(before: number, sign: number): string {
     if (before === 0) return '';
     const exact = this.#most(before * 128 + sign);
-    if (exact !== undefined || closes(sign) || sign === comma || sign === colon || opens(before)) return exact ?? '';
+    if (exact !== undefined || isJsonCloseBracket(sign) || sign === comma || sign === colon || isJsonOpenBracket(before)) return exact ?? '';
     // A text with one item has no comma, so take the whitespace after its colons.
     return this.#most(before * 128) ?? this.#most((before === comma ? colon : comma) * 128) ?? '';
   }
@@ -139,7 +139,7 @@ class Blanks {
  * although it was edited with one item per line.
  * @param laidOut  the original with the whitespace that was shown for editing
  */
-export function inFormOf(original: string, laidOut: string, changed: string): string {
+export function restoreJsonWhitespace(original: string, laidOut: string, changed: string): string {
   if (changed === laidOut) return original;
   const shorter = Math.min(laidOut.length, changed.length);
   let head = 0;
@@ -148,33 +148,33 @@ export function inFormOf(original: string, laidOut: string, changed: string): st
   while (tail < shorter - head && laidOut.charCodeAt(laidOut.length - 1 - tail) === changed.charCodeAt(changed.length - 1 - tail)) tail++;
 
   // Both texts have the same tokens, so step through them together.
-  let [at, there] = [blankEnd(original, 0), blankEnd(laidOut, 0)];
+  let [at, there] = [skipJsonWhitespace(original, 0), skipJsonWhitespace(laidOut, 0)];
   let [end, thereEnd, before] = [at, there, 0];
   const pass = (): void => {
-    end = tokenEnd(original, at);
-    thereEnd = tokenEnd(laidOut, there);
-    [at, there] = [blankEnd(original, end), blankEnd(laidOut, thereEnd)];
+    end = jsonTokenEnd(original, at);
+    thereEnd = jsonTokenEnd(laidOut, there);
+    [at, there] = [skipJsonWhitespace(original, end), skipJsonWhitespace(laidOut, thereEnd)];
   };
-  while (there < laidOut.length && tokenEnd(laidOut, there) < head) {
-    before = signAt(laidOut, there);
+  while (there < laidOut.length && jsonTokenEnd(laidOut, there) < head) {
+    before = punctuationAt(laidOut, there);
     pass();
   }
   let out = original.slice(0, end);
-  let from = blankEnd(changed, thereEnd);
-  const kept = { before, sign: signAt(original, at), blank: original.slice(end, at) };
+  let from = skipJsonWhitespace(changed, thereEnd);
+  const kept = { before, sign: punctuationAt(original, at), blank: original.slice(end, at) };
   // Go one character into the unchanged end: it may be the rest of a number that got new digits at
   // its front.
   while (there < laidOut.length && there <= laidOut.length - tail) pass();
 
-  const blanks = new Blanks(original);
+  const blanks = new WhitespaceStyle(original);
   const to = changed.length - (laidOut.length - there);
   while (from < to) {
-    const sign = signAt(changed, from);
+    const sign = punctuationAt(changed, from);
     out += kept.before === before && kept.sign === sign ? kept.blank : blanks.between(before, sign);
-    const next = tokenEnd(changed, from);
+    const next = jsonTokenEnd(changed, from);
     out += changed.slice(from, next);
     before = sign;
-    from = blankEnd(changed, next);
+    from = skipJsonWhitespace(changed, next);
   }
-  return out + (at < original.length ? blanks.between(before, signAt(original, at)) : original.slice(end, at)) + original.slice(at);
+  return out + (at < original.length ? blanks.between(before, punctuationAt(original, at)) : original.slice(end, at)) + original.slice(at);
 }

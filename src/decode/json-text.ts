@@ -2,23 +2,23 @@
  * Parses and writes JSON. All digits of numbers and the order of fields are kept, which JavaScript
  * objects would lose.
  */
-import { DecodeError } from '../api/proto-io.ts';
+import { ProtoDecodeError } from '../api/proto-io.ts';
 
 /** The content of a JSON text; integers beyond 2^53 are `bigint`. */
-export type Tree = null | boolean | string | number | bigint | readonly Tree[] | ReadonlyMap<string, Tree>;
+export type JsonTree = null | boolean | string | number | bigint | readonly JsonTree[] | ReadonlyMap<string, JsonTree>;
 
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}:,]|[^\s[\]{}:,"]+/g;
 
-/** @throws DecodeError */
-export function checkJson(text: string): unknown {
+/** @throws ProtoDecodeError */
+export function validateJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
     // V8's message may quote control characters from the text.
-    throw new DecodeError(`no JSON: ${(error as Error).message.replace(/\p{Cc}/gu, ' ')}`, { cause: error });
+    throw new ProtoDecodeError(`no JSON: ${(error as Error).message.replace(/\p{Cc}/gu, ' ')}`, { cause: error });
   }
 }
 
@@ -28,22 +28,22 @@ export function checkJson(text: string): unknown {
  */
 const inexact = /\d{16}|"(?:\d+|__proto__)"\s*:|\\u/;
 
-/** @throws DecodeError */
-export function parseJson(text: string): Tree {
-  const content = checkJson(text);
+/** @throws ProtoDecodeError */
+export function parseJsonTree(text: string): JsonTree {
+  const content = validateJson(text);
   // V8's parser is many times faster, and suits nearly all texts.
-  if (!inexact.test(text)) return treeOf(content, 0);
+  if (!inexact.test(text)) return toJsonTree(content, 0);
   const tokens = text.matchAll(token);
   const next = (): string => tokens.next().value?.[0] ?? '';
-  const value = (t: string, depth: number): Tree => {
-    if (depth > depthMax) throw new DecodeError('the JSON nests too deep');
+  const value = (t: string, depth: number): JsonTree => {
+    if (depth > depthMax) throw new ProtoDecodeError('the JSON nests too deep');
     if (t === '[') {
-      const list: Tree[] = [];
+      const list: JsonTree[] = [];
       for (let item = next(); item !== ']'; item = next()) if (item !== ',') list.push(value(item, depth + 1));
       return list;
     }
     if (t === '{') {
-      const map = new Map<string, Tree>();
+      const map = new Map<string, JsonTree>();
       for (let name = next(); name !== '}'; name = next()) {
         if (name === ',') continue;
         next();
@@ -57,25 +57,25 @@ export function parseJson(text: string): Tree {
   return value(next(), 0);
 }
 
-function treeOf(content: unknown, depth: number): Tree {
-  if (typeof content !== 'object' || content === null) return content as Tree;
-  if (depth > depthMax) throw new DecodeError('the JSON nests too deep');
-  if (Array.isArray(content)) return content.map((item) => treeOf(item, depth + 1));
-  const map = new Map<string, Tree>();
-  for (const [name, item] of Object.entries(content)) map.set(name, treeOf(item, depth + 1));
+function toJsonTree(content: unknown, depth: number): JsonTree {
+  if (typeof content !== 'object' || content === null) return content as JsonTree;
+  if (depth > depthMax) throw new ProtoDecodeError('the JSON nests too deep');
+  if (Array.isArray(content)) return content.map((item) => toJsonTree(item, depth + 1));
+  const map = new Map<string, JsonTree>();
+  for (const [name, item] of Object.entries(content)) map.set(name, toJsonTree(item, depth + 1));
   return map;
 }
 
 /**
  * Writes decoded content as one line of JSON. Accepts objects, maps and integers of any size;
  * numbers that JSON does not have become strings.
- * @throws DecodeError
+ * @throws ProtoDecodeError
  */
-export function jsonOf(content: unknown): string {
+export function stringifyDecodedJson(content: unknown): string {
   const around: object[] = [];
   const within = (o: object, write: () => string): string => {
-    if (around.length > depthMax) throw new DecodeError('the value nests too deep');
-    if (around.includes(o)) throw new DecodeError('the value holds itself');
+    if (around.length > depthMax) throw new ProtoDecodeError('the value nests too deep');
+    if (around.includes(o)) throw new ProtoDecodeError('the value holds itself');
     around.push(o);
     const text = write();
     around.pop();

@@ -2,13 +2,13 @@
  * Converts JSON to YAML token by token: numbers keep all their digits, and the beginning of a long
  * text can be shown early.
  */
-import { blankEnd, closes, opens, tokenEnd } from './json-layout.ts';
+import { skipJsonWhitespace, isJsonCloseBracket, isJsonOpenBracket, jsonTokenEnd } from './json-layout.ts';
 
 const [comma, quote, brace] = [0x2c, 0x22, 0x7b];
 
 /** Strings that need no quotes in any version of YAML. */
-const plain = /^[A-Za-z_/](?:[\w./@-]|:(?=\S)| (?=\S))*$/;
-const words = /^(?:y|n|yes|no|on|off|true|false|null)$/i;
+const plainScalar = /^[A-Za-z_/](?:[\w./@-]|:(?=\S)| (?=\S))*$/;
+const reservedWords = /^(?:y|n|yes|no|on|off|true|false|null)$/i;
 /** Characters that YAML programs treat differently: as line ends, as whitespace, or as errors. */
 const unusual = /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]/g;
 /**
@@ -23,22 +23,22 @@ function quoted(text: string): string {
   return JSON.stringify(text).replace(unusual, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-function textOf(token: string): string {
+function parseStringToken(token: string): string {
   return token.includes('\\') ? (JSON.parse(token) as string) : token.slice(1, -1);
 }
 
 function scalar(token: string, indent: string): string {
   if (token.charCodeAt(0) !== quote) return token;
-  const text = textOf(token);
-  if (plain.test(text) && !words.test(text)) return text;
+  const text = parseStringToken(token);
+  if (plainScalar.test(text) && !reservedWords.test(text)) return text;
   if (!text.includes('\n') || !block.test(text) || text.search(unusual) >= 0) return quoted(text);
   const lines = text.replace(/\n$/, '').replaceAll(/\n(?=[^\n])/g, `\n${indent}`);
   return `|${text.endsWith('\n') ? '' : '-'}\n${indent}${lines}`;
 }
 
 function nameText(token: string): string {
-  const text = textOf(token);
-  const name = plain.test(text) && !words.test(text) ? text : quoted(text);
+  const text = parseStringToken(token);
+  const name = plainScalar.test(text) && !reservedWords.test(text) ? text : quoted(text);
   return name.length > nameMax ? `? ${name}\n` : name;
 }
 
@@ -49,17 +49,17 @@ interface Collection {
 }
 
 /** A JSON text as YAML, in pieces of whole lines, each at least `length` long. */
-export function* yamlPieces(json: string, length: number): Generator<string, void> {
+export function* jsonToYamlChunks(json: string, length: number): Generator<string, void> {
   const around: Collection[] = [];
   let out = '';
   /** The next item follows the `- ` of the surrounding list on the same line. */
   let inline = true;
-  for (let at = blankEnd(json, 0); at < json.length;) {
+  for (let at = skipJsonWhitespace(json, 0); at < json.length;) {
     const sign = json.charCodeAt(at);
-    let end = tokenEnd(json, at);
-    if (sign === comma || closes(sign)) {
-      if (closes(sign)) around.pop();
-      at = blankEnd(json, end);
+    let end = jsonTokenEnd(json, at);
+    if (sign === comma || isJsonCloseBracket(sign)) {
+      if (isJsonCloseBracket(sign)) around.pop();
+      at = skipJsonWhitespace(json, end);
       continue;
     }
     const inner = around.at(-1);
@@ -75,15 +75,15 @@ export function* yamlPieces(json: string, length: number): Generator<string, voi
         const name = nameText(json.slice(at, end));
         out += name.endsWith('\n') ? `${name}${inner.indent}:` : `${name}:`;
         // After the colon.
-        at = blankEnd(json, blankEnd(json, end) + 1);
-        end = tokenEnd(json, at);
+        at = skipJsonWhitespace(json, skipJsonWhitespace(json, end) + 1);
+        end = jsonTokenEnd(json, at);
       } else out += '-';
     }
     const first = json.charCodeAt(at);
     const indent = inner === undefined ? '' : `${inner.indent}  `;
-    const content = opens(first) ? blankEnd(json, end) : 0;
-    if (!opens(first)) out += `${inner === undefined ? '' : ' '}${scalar(json.slice(at, end), indent === '' ? '  ' : indent)}`;
-    else if (closes(json.charCodeAt(content))) {
+    const content = isJsonOpenBracket(first) ? skipJsonWhitespace(json, end) : 0;
+    if (!isJsonOpenBracket(first)) out += `${inner === undefined ? '' : ' '}${scalar(json.slice(at, end), indent === '' ? '  ' : indent)}`;
+    else if (isJsonCloseBracket(json.charCodeAt(content))) {
       out += `${inner === undefined ? '' : ' '}${first === brace ? '{}' : '[]'}`;
       end = content + 1;
     } else {
@@ -91,7 +91,7 @@ export function* yamlPieces(json: string, length: number): Generator<string, voi
       inline = inner?.isMap !== true;
       if (inline && inner !== undefined) out += ' ';
     }
-    at = blankEnd(json, end);
+    at = skipJsonWhitespace(json, end);
   }
   yield `${out}\n`;
 }

@@ -3,7 +3,7 @@
  * and `kind`, and in it the object as protobuf. The field names are in `kubernetes-schema.json`,
  * made by `scripts/kubernetes-schema.mjs`.
  */
-import { DecodeError, Reader } from '../api/proto-io.ts';
+import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer, utf8Text } from '../base/bytes.ts';
 import { formatDuration } from '../base/duration.ts';
 import schemaData from './kubernetes-schema.json' with { type: 'json' };
@@ -22,14 +22,14 @@ interface Schema {
 }
 const schema = schemaData as unknown as Schema;
 
-const mark = Buffer.from('k8s\0', 'latin1');
+const magicPrefix = Buffer.from('k8s\0', 'latin1');
 
-export function isKubernetes(value: Uint8Array): boolean {
-  return value.length >= mark.length && mark.equals(value.subarray(0, mark.length));
+export function isKubernetesProtobuf(value: Uint8Array): boolean {
+  return value.length >= magicPrefix.length && magicPrefix.equals(value.subarray(0, magicPrefix.length));
 }
 
 /** What the prefix of a value says that an API server has encrypted at rest. */
-export interface Encryption {
+export interface KubernetesEncryptionInfo {
   readonly provider: string;
   /** The name of the key, or of the KMS plugin. */
   readonly key: string;
@@ -41,7 +41,7 @@ export interface Encryption {
 const encryptionPrefixMax = 512;
 
 /** Parses the prefix `k8s:enc:PROVIDER:VERSION:KEY:`; undefined for other values. */
-export function parseEncryption(value: Uint8Array): Encryption | undefined {
+export function parseKubernetesEncryption(value: Uint8Array): KubernetesEncryptionInfo | undefined {
   const head = asBuffer(value).toString('latin1', 0, encryptionPrefixMax);
   const [prefix, provider = '', version = '', key = ''] = /^k8s:enc:(\w+):(v\d+):([ -9;-~]*):/.exec(head) ?? [];
   if (prefix === undefined) return undefined;
@@ -52,11 +52,11 @@ type Json = Record<string, unknown>;
 
 /**
  * The object as the Kubernetes API returns it in JSON.
- * @throws DecodeError if the value is not such an object, or of an unknown kind
+ * @throws ProtoDecodeError if the value is not such an object, or of an unknown kind
  */
 export function decodeKubernetes(value: Uint8Array): Json {
-  if (!isKubernetes(value)) throw new DecodeError('no object of Kubernetes: its first bytes are missing');
-  const envelope = new Reader(value.subarray(mark.length));
+  if (!isKubernetesProtobuf(value)) throw new ProtoDecodeError('no object of Kubernetes: its first bytes are missing');
+  const envelope = new ProtoReader(value.subarray(magicPrefix.length));
   let apiVersion = '';
   let kind = '';
   let raw: Uint8Array = new Uint8Array(0);
@@ -74,12 +74,12 @@ export function decodeKubernetes(value: Uint8Array): Json {
     else envelope.skip(tag);
   }
   const place = Object.hasOwn(schema.kinds, `${apiVersion}/${kind}`) ? schema.kinds[`${apiVersion}/${kind}`] : undefined;
-  if (place === undefined) throw new DecodeError(`${apiVersion} ${kind} is not known here`);
-  const reader = new Reader(raw);
-  return { apiVersion, kind, ...message(place, reader, raw.length) };
+  if (place === undefined) throw new ProtoDecodeError(`${apiVersion} ${kind} is not known here`);
+  const reader = new ProtoReader(raw);
+  return { apiVersion, kind, ...readMessage(place, reader, raw.length) };
 }
 
-function message(place: number, reader: Reader, end: number): Json {
+function readMessage(place: number, reader: ProtoReader, end: number): Json {
   reader.enter();
   const fields = schema.messages[place] ?? [];
   const out: Json = {};
@@ -96,7 +96,7 @@ function message(place: number, reader: Reader, end: number): Json {
       own(out, name, Object.create(null) as Json)[key] = value;
       continue;
     }
-    const value = valueOf(kind, reader);
+    const value = readValue(kind, reader);
     if (flags.includes('l')) Object.assign(out, value);
     else if (flags.includes('r')) (out[name] = (out[name] as unknown[] | undefined) ?? []).push(value);
     else if (!flags.includes('e') || !isEmpty(value)) out[name] = value;
@@ -114,29 +114,29 @@ function isEmpty(value: unknown): boolean {
   return value === '' || value === 0 || value === false || value === null;
 }
 
-function mapEntry(kind: string | number, reader: Reader): readonly [string, unknown] {
+function mapEntry(kind: string | number, reader: ProtoReader): readonly [string, unknown] {
   const end = reader.messageEnd();
   let key = '';
   let value: unknown = typeof kind === 'number' ? {} : '';
   while (reader.pos < end) {
     const tag = reader.varint32();
     if (tag >>> 3 === 1) key = reader.string();
-    else if (tag >>> 3 === 2) value = valueOf(kind, reader);
+    else if (tag >>> 3 === 2) value = readValue(kind, reader);
     else reader.skip(tag);
   }
   return [key, value];
 }
 
 /** A `bigint` when a number would lose digits. */
-function integer(reader: Reader): number | bigint {
+function integer(reader: ProtoReader): number | bigint {
   const value = reader.bigInt64();
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
 
-function valueOf(kind: string | number, reader: Reader): unknown {
+function readValue(kind: string | number, reader: ProtoReader): unknown {
   if (typeof kind === 'number') {
-    const fields = message(kind, reader, reader.messageEnd());
+    const fields = readMessage(kind, reader, reader.messageEnd());
     const isUnion = schema.messages[kind]?.[0]?.[3]?.includes('v') === true;
     return isUnion ? (Object.values(fields).at(-1) ?? null) : fields;
   }
@@ -156,14 +156,14 @@ function valueOf(kind: string | number, reader: Reader): unknown {
     case 'f':
       return float32(reader.fixed32());
   }
-  const parts = partsOf(reader.bytes());
+  const parts = readFields(reader.bytes());
   const number = (field: number): number => Number(parts.find((p) => p.field === field)?.value ?? 0);
   const texts = parts.flatMap((p) => (p.value instanceof Uint8Array ? [p.value] : []));
   const text = texts[0] === undefined ? '' : utf8Text(texts[0]);
   switch (kind) {
     case 'time':
     case 'micro-time':
-      return parts.length === 0 ? null : timeText(number(1), kind === 'time' ? undefined : number(2));
+      return parts.length === 0 ? null : formatTimestamp(number(1), kind === 'time' ? undefined : number(2));
     case 'duration':
       return formatDuration(number(1) / 1e6);
     case 'quantity':
@@ -175,13 +175,13 @@ function valueOf(kind: string | number, reader: Reader): unknown {
     case 'raw':
       return rawJson(text);
     default:
-      throw new DecodeError(`the schema has a field of kind ${kind}`);
+      throw new ProtoDecodeError(`the schema has a field of kind ${kind}`);
   }
 }
 
 /** The fields of a small message, with their numbers. */
-function partsOf(body: Uint8Array): { readonly field: number; readonly value: bigint | Uint8Array }[] {
-  const reader = new Reader(body);
+function readFields(body: Uint8Array): { readonly field: number; readonly value: bigint | Uint8Array }[] {
+  const reader = new ProtoReader(body);
   const parts: { readonly field: number; readonly value: bigint | Uint8Array }[] = [];
   while (reader.pos < body.length) {
     const tag = reader.varint32();
@@ -192,9 +192,9 @@ function partsOf(body: Uint8Array): { readonly field: number; readonly value: bi
   return parts;
 }
 
-function timeText(seconds: number, nanos: number | undefined): string {
+function formatTimestamp(seconds: number, nanos: number | undefined): string {
   const at = new Date(seconds * 1000);
-  if (Number.isNaN(at.getTime())) throw new DecodeError('a time is out of range');
+  if (Number.isNaN(at.getTime())) throw new ProtoDecodeError('a time is out of range');
   const whole = at.toISOString().slice(0, -5);
   return nanos === undefined ? `${whole}Z` : `${whole}.${String(Math.floor(nanos / 1000)).padStart(6, '0')}Z`;
 }

@@ -7,7 +7,7 @@ const [lineFeed, carriageReturn] = [10, 13];
  * The saved text, without a final line end that the original did not have. If the original was
  * empty, the text stays as saved.
  */
-export function endedAs(before: Uint8Array, saved: Uint8Array): Uint8Array {
+export function stripAddedFinalNewline(before: Uint8Array, saved: Uint8Array): Uint8Array {
   if (before.length === 0 || before.at(-1) === lineFeed || saved.at(-1) !== lineFeed) return saved;
   const isDos = saved.at(-2) === carriageReturn && before.at(-1) !== carriageReturn && asBuffer(before).includes('\r\n');
   return saved.subarray(0, isDos ? -2 : -1);

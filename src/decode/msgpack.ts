@@ -2,21 +2,21 @@
  * Decodes MessagePack to what JSON can express, and encodes it again. Libraries turn its maps into
  * objects, which reorder keys that look like numbers, and allow only strings as keys.
  */
-import { DecodeError, Writer } from '../api/proto-io.ts';
+import { ProtoDecodeError, ProtoWriter } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
-import type { Tree } from './json-text.ts';
+import type { JsonTree } from './json-text.ts';
 
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
 
 /**
  * Decodes a value. Maps become `Map`, integers beyond 2^53 `bigint`, bytes base64, times ISO 8601.
- * @throws DecodeError
+ * @throws ProtoDecodeError
  */
 export function decodeMsgpack(value: Uint8Array): unknown {
   const reader = new MsgpackReader(asBuffer(value));
   const content = reader.value(0);
-  if (reader.at !== value.length) throw new DecodeError('bytes are left behind the MessagePack');
+  if (reader.at !== value.length) throw new ProtoDecodeError('bytes are left behind the MessagePack');
   return content;
 }
 
@@ -29,7 +29,7 @@ class MsgpackReader {
   }
 
   #take(length: number): Buffer {
-    if (length > this.#bytes.length - this.at) throw new DecodeError('the MessagePack ends in the middle');
+    if (length > this.#bytes.length - this.at) throw new ProtoDecodeError('the MessagePack ends in the middle');
     this.at += length;
     return this.#bytes.subarray(this.at - length, this.at);
   }
@@ -40,7 +40,7 @@ class MsgpackReader {
   }
 
   value(depth: number): unknown {
-    if (depth > depthMax) throw new DecodeError('the MessagePack nests too deep');
+    if (depth > depthMax) throw new ProtoDecodeError('the MessagePack nests too deep');
     const head = this.#size(1);
     if (head < 0x80) return head;
     if (head >= 0xe0) return head - 256;
@@ -58,9 +58,9 @@ class MsgpackReader {
       case 0xcb:
         return this.#take(8).readDoubleBE();
       case 0xcf:
-        return plain(this.#take(8).readBigUInt64BE());
+        return narrowBigint(this.#take(8).readBigUInt64BE());
       case 0xd3:
-        return plain(this.#take(8).readBigInt64BE());
+        return narrowBigint(this.#take(8).readBigInt64BE());
     }
     if (head >= 0xc4 && head <= 0xc6) return this.#take(this.#size(1 << (head - 0xc4))).toString('base64');
     if (head >= 0xc7 && head <= 0xc9) return this.#extension(this.#size(1 << (head - 0xc7)));
@@ -70,7 +70,7 @@ class MsgpackReader {
     if (head >= 0xd9 && head <= 0xdb) return this.#text(this.#size(1 << (head - 0xd9)));
     if (head === 0xdc || head === 0xdd) return this.#list(this.#size(head === 0xdc ? 2 : 4), depth);
     if (head === 0xde || head === 0xdf) return this.#map(this.#size(head === 0xde ? 2 : 4), depth);
-    throw new DecodeError('no MessagePack');
+    throw new ProtoDecodeError('no MessagePack');
   }
 
   #text(length: number): string {
@@ -78,7 +78,7 @@ class MsgpackReader {
     try {
       return utf8.decode(bytes);
     } catch {
-      throw new DecodeError('a text in the MessagePack is no UTF-8');
+      throw new ProtoDecodeError('a text in the MessagePack is no UTF-8');
     }
   }
 
@@ -110,7 +110,7 @@ class MsgpackReader {
             ? [Number(data.readBigInt64BE(4)), data.readUInt32BE()]
             : [NaN, 0];
     const time = new Date(seconds * 1000);
-    if (Number.isNaN(time.getTime())) throw new DecodeError('a time in the MessagePack is out of range');
+    if (Number.isNaN(time.getTime())) throw new ProtoDecodeError('a time in the MessagePack is out of range');
     return time.toISOString().replace('.000Z', nanos === 0 ? 'Z' : `.${String(nanos).padStart(9, '0')}Z`);
   }
 }
@@ -118,17 +118,17 @@ class MsgpackReader {
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** A `bigint` when a number would lose digits. */
-function plain(value: bigint): number | bigint {
+function narrowBigint(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
 
 /**
  * Encodes each item in its shortest form, as most programs do.
- * @throws DecodeError for an integer beyond 64 bits
+ * @throws ProtoDecodeError for an integer beyond 64 bits
  */
-export function encodeMsgpack(content: Tree): Uint8Array {
-  const writer = new Writer();
+export function encodeMsgpack(content: JsonTree): Uint8Array {
+  const writer = new ProtoWriter();
   const bytes = Buffer.alloc(9);
   /** Writes a type byte, then a number of `size` bytes. */
   const head = (first: number, size: number, value: number): void => {
@@ -151,12 +151,12 @@ export function encodeMsgpack(content: Tree): Uint8Array {
       [0xd2, 4],
     ] as const)
       if (n < 0n && BigInt.asIntN(size * 8, n) === n) return head(first, size, Number(BigInt.asUintN(size * 8, n)));
-    if (BigInt.asUintN(64, n) !== n && BigInt.asIntN(64, n) !== n) throw new DecodeError(`${n} is too large for MessagePack`);
+    if (BigInt.asUintN(64, n) !== n && BigInt.asIntN(64, n) !== n) throw new ProtoDecodeError(`${n} is too large for MessagePack`);
     bytes[0] = n < 0n ? 0xd3 : 0xcf;
     bytes.writeBigUInt64BE(BigInt.asUintN(64, n), 1);
     writer.raw(bytes);
   };
-  const write = (v: Tree): void => {
+  const write = (v: JsonTree): void => {
     if (v === null) head(0xc0, 0, 0);
     else if (typeof v === 'boolean') head(v ? 0xc3 : 0xc2, 0, 0);
     else if (typeof v === 'bigint' || Number.isSafeInteger(v)) integer(BigInt(v as bigint | number));
@@ -170,12 +170,12 @@ export function encodeMsgpack(content: Tree): Uint8Array {
       writer.raw(text);
     } else if (v instanceof Map) {
       sized(v.size, 0x80, 15, [0, 0xde, 0xdf]);
-      for (const [name, item] of v as ReadonlyMap<string, Tree>) {
+      for (const [name, item] of v as ReadonlyMap<string, JsonTree>) {
         write(name);
         write(item);
       }
     } else {
-      const list = v as readonly Tree[];
+      const list = v as readonly JsonTree[];
       sized(list.length, 0x90, 15, [0, 0xdc, 0xdd]);
       list.forEach(write);
     }

@@ -3,7 +3,7 @@
  */
 
 /** The schema of the well-known types that have fields. */
-export const knownTypes = `package google.protobuf;
+export const wellKnownTypesSchema = `package google.protobuf;
 message Timestamp { int64 seconds = 1; int32 nanos = 2; }
 message Duration { int64 seconds = 1; int32 nanos = 2; }
 message Any { string type_url = 1; bytes value = 2; }
@@ -33,12 +33,12 @@ const fraction = (nanos: unknown): string => {
   return /^0*$/.test(digits) ? '' : `.${digits.replace(/0+$/, '')}`;
 };
 
-function timeOf({ seconds, nanos }: Json): string | undefined {
+function formatTimestamp({ seconds, nanos }: Json): string | undefined {
   const time = new Date(Number(seconds ?? 0) * 1000);
   return Number.isNaN(time.getTime()) ? undefined : `${time.toISOString().slice(0, -5)}${fraction(nanos)}Z`;
 }
 
-function durationOf({ seconds, nanos }: Json): string {
+function formatDuration({ seconds, nanos }: Json): string {
   const sign = Number(seconds ?? 0) < 0 || Number(nanos ?? 0) < 0 ? '-' : '';
   return `${sign}${String(seconds ?? 0).replace('-', '')}${fraction(nanos)}s`;
 }
@@ -49,14 +49,14 @@ const emptyValues: Readonly<Record<string, unknown>> = { StringValue: '', BytesV
  * Converts a decoded message of a well-known type to its JSON form; returns other messages
  * unchanged.
  */
-export function knownForm(type: string, message: Json): unknown {
+export function wellKnownTypeToJson(type: string, message: Json): unknown {
   if (!type.startsWith('google.protobuf.')) return message;
   const name = type.slice('google.protobuf.'.length);
   switch (name) {
     case 'Timestamp':
-      return timeOf(message) ?? message;
+      return formatTimestamp(message) ?? message;
     case 'Duration':
-      return durationOf(message);
+      return formatDuration(message);
     case 'FieldMask':
       return ((message['paths'] as string[] | undefined) ?? []).join(',');
     case 'Struct':

@@ -3,9 +3,9 @@
  * the page, so it is only parsed as text: no name in it becomes code, or a property of anything but
  * the result.
  */
-import { DecodeError, Reader } from '../api/proto-io.ts';
+import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
-import { knownForm, knownTypes } from './proto-known.ts';
+import { wellKnownTypeToJson, wellKnownTypesSchema } from './proto-known.ts';
 
 /** Longest schema, in characters. */
 const schemaMax = 1024 * 1024;
@@ -15,7 +15,7 @@ const depthMax = 100;
 const namesMax = 20;
 
 /** The schema lacks something, or the value does not match it. */
-export class ProtoError extends Error {}
+export class ProtoSchemaError extends Error {}
 
 const scalars: ReadonlySet<string> = new Set([
   ...['double', 'float', 'int32', 'int64', 'uint32', 'uint64', 'sint32', 'sint64', 'fixed32', 'fixed64', 'sfixed32', 'sfixed64'],
@@ -61,13 +61,13 @@ class Parser {
 
   #next(): string {
     const word = this.#tokens[this.#at++];
-    if (word === undefined) throw new ProtoError('the schema ends in the middle');
+    if (word === undefined) throw new ProtoSchemaError('the schema ends in the middle');
     return word;
   }
 
   #expect(wanted: string): void {
     const word = this.#next();
-    if (word !== wanted) throw new ProtoError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is awaited`);
+    if (word !== wanted) throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is awaited`);
   }
 
   /**
@@ -90,7 +90,7 @@ class Parser {
     if (negative) this.#at++;
     const word = this.#next();
     const value = Number(word);
-    if (!Number.isSafeInteger(value)) throw new ProtoError(`the schema has ${JSON.stringify(word)} where a number is awaited`);
+    if (!Number.isSafeInteger(value)) throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where a number is awaited`);
     return negative ? -value : value;
   }
 
@@ -112,7 +112,7 @@ class Parser {
   }
 
   #message(scope: string, depth: number): void {
-    if (depth > depthMax) throw new ProtoError('the schema nests too deep');
+    if (depth > depthMax) throw new ProtoSchemaError('the schema nests too deep');
     const name = scope + this.#next();
     const fields = new Map<number, Field>();
     this.schema.messages.set(name, fields);
@@ -153,46 +153,46 @@ class Parser {
 }
 
 function parse(text: string): Schema {
-  if (text.length > schemaMax) throw new ProtoError('the schema is too long');
+  if (text.length > schemaMax) throw new ProtoSchemaError('the schema is too long');
   return new Parser(text).schema;
 }
 
-/** The full names of all message types in a schema. @throws ProtoError */
-export function protoTypes(schema: string): string[] {
+/** The full names of all message types in a schema. @throws ProtoSchemaError */
+export function listProtoMessageTypes(schema: string): string[] {
   return [...parse(schema).messages.keys()];
 }
 
-/** @param type  the full name of a message. @throws ProtoError, DecodeError */
+/** @param type  the full name of a message. @throws ProtoSchemaError, DecodeError */
 export function decodeProto(value: Uint8Array, schema: string, type: string): unknown {
-  return protoDecoder(schema, type)(value);
+  return createProtoDecoder(schema, type)(value);
 }
 
 /**
  * Makes a function that decodes values with one schema.
  * @param type  a message's full name, or an unambiguous ending of it; may be omitted when the
  * schema has one message
- * @throws ProtoError
+ * @throws ProtoSchemaError
  */
-export function protoDecoder(schema: string, type?: string): (value: Uint8Array) => unknown {
+export function createProtoDecoder(schema: string, type?: string): (value: Uint8Array) => unknown {
   const parsed = parse(schema);
   const names = [...parsed.messages.keys()];
   const fitting = type === undefined ? names : parsed.messages.has(type) ? [type] : names.filter((name) => name.endsWith(`.${type}`));
   const [name] = fitting;
-  if (name === undefined) throw new ProtoError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);
-  if (fitting.length > 1) throw new ProtoError(`the schema has several messages: name one of ${fitting.slice(0, namesMax).join(', ')}`);
-  const known = parse(knownTypes);
+  if (name === undefined) throw new ProtoSchemaError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);
+  if (fitting.length > 1) throw new ProtoSchemaError(`the schema has several messages: name one of ${fitting.slice(0, namesMax).join(', ')}`);
+  const known = parse(wellKnownTypesSchema);
   for (const [type, fields] of known.messages) if (!parsed.messages.has(type)) parsed.messages.set(type, fields);
   for (const [type, values] of known.enums) if (!parsed.enums.has(type)) parsed.enums.set(type, values);
-  return (value) => new Decoder(parsed, new Reader(value)).message(name, value.length);
+  return (value) => new Decoder(parsed, new ProtoReader(value)).message(name, value.length);
 }
 
 type Json = Record<string, unknown>;
 
 class Decoder {
   readonly #schema: Schema;
-  readonly #reader: Reader;
+  readonly #reader: ProtoReader;
 
-  constructor(schema: Schema, reader: Reader) {
+  constructor(schema: Schema, reader: ProtoReader) {
     this.#schema = schema;
     this.#reader = reader;
   }
@@ -209,7 +209,7 @@ class Decoder {
       else this.#field(type, field, tag & 7, out);
     }
     reader.leave(reader.pos, end);
-    return knownForm(type, out);
+    return wellKnownTypeToJson(type, out);
   }
 
   #field(scope: string, { name, type, repeated, mapKey }: Field, wire: number, out: Json): void {
@@ -265,8 +265,8 @@ class Decoder {
   #unknownValue(wire: number): unknown {
     const reader = this.#reader;
     if (wire === 2) return asBuffer(reader.bytes()).toString('base64');
-    if (wire === 0) return plain(reader.bigInt64());
-    throw new DecodeError('the value is not of this type');
+    if (wire === 0) return narrowBigint(reader.bigInt64());
+    throw new ProtoDecodeError('the value is not of this type');
   }
 
   #value(scope: string, type: string, wire: number): unknown {
@@ -276,7 +276,7 @@ class Decoder {
     if (name === undefined && values === undefined && !scalars.has(type)) return this.#unknownValue(wire);
     const expected = /^s?fixed32$|^float$/.test(type) ? 5 : /^s?fixed64$|^double$/.test(type) ? 1 : 0;
     const long = name !== undefined || type === 'string' || type === 'bytes';
-    if (wire !== (long ? 2 : expected)) throw new DecodeError('the value is not of this type');
+    if (wire !== (long ? 2 : expected)) throw new ProtoDecodeError('the value is not of this type');
     if (name !== undefined) return this.message(name, reader.messageEnd());
     switch (type) {
       case 'string':
@@ -292,20 +292,20 @@ class Decoder {
       case 'sint32':
       case 'sint64': {
         const n = reader.bigUint64();
-        return plain((n >> 1n) ^ -(n & 1n));
+        return narrowBigint((n >> 1n) ^ -(n & 1n));
       }
       case 'int64':
-        return plain(reader.bigInt64());
+        return narrowBigint(reader.bigInt64());
       case 'uint64':
-        return plain(reader.bigUint64());
+        return narrowBigint(reader.bigUint64());
       case 'fixed32':
         return reader.fixed32();
       case 'sfixed32':
         return reader.fixed32() | 0;
       case 'fixed64':
-        return plain(reader.fixed64());
+        return narrowBigint(reader.fixed64());
       case 'sfixed64':
-        return plain(BigInt.asIntN(64, reader.fixed64()));
+        return narrowBigint(BigInt.asIntN(64, reader.fixed64()));
       case 'float':
       case 'double': {
         const view = new DataView(new ArrayBuffer(8));
@@ -320,7 +320,7 @@ class Decoder {
 }
 
 /** A `bigint` when a number would lose digits. */
-function plain(value: bigint): number | bigint {
+function narrowBigint(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }

@@ -1,48 +1,48 @@
 /** Recognises and decodes the formats in which programs store values. */
 import { isUtf8 } from 'node:buffer';
-import { DecodeError } from '../api/proto-io.ts';
+import { ProtoDecodeError } from '../api/proto-io.ts';
 import { utf8Text } from '../base/bytes.ts';
 import { decodeCbor, isCbor } from './cbor.ts';
-import { blankEnd, closes, compactJson, indentedJson, opens, tokenEnd } from './json-layout.ts';
-import { checkJson, jsonOf } from './json-text.ts';
-import { decodeKubernetes, type Encryption, isKubernetes, parseEncryption } from './kubernetes.ts';
+import { skipJsonWhitespace, isJsonCloseBracket, compactJson, indentedJson, isJsonOpenBracket, jsonTokenEnd } from './json-layout.ts';
+import { validateJson, stringifyDecodedJson } from './json-text.ts';
+import { decodeKubernetes, type KubernetesEncryptionInfo, isKubernetesProtobuf, parseKubernetesEncryption } from './kubernetes.ts';
 import { decodeMsgpack } from './msgpack.ts';
-import { protoDecoder } from './proto.ts';
-import { parseYaml, yamlOf } from './yaml-text.ts';
+import { createProtoDecoder } from './proto.ts';
+import { parseYaml, formatAsYaml } from './yaml-text.ts';
 
-export { ProtoError } from './proto.ts';
+export { ProtoSchemaError } from './proto.ts';
 
-export const forms = ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'cbor', 'proto', 'text'] as const;
-export type Form = (typeof forms)[number];
+export const valueFormats = ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'cbor', 'proto', 'text'] as const;
+export type ValueFormat = (typeof valueFormats)[number];
 
-export function isForm(name: string): name is Form {
-  return (forms as readonly string[]).includes(name);
+export function isValueFormat(name: string): name is ValueFormat {
+  return (valueFormats as readonly string[]).includes(name);
 }
 
-export interface Decoded {
-  readonly form: Exclude<Form, 'auto'> | 'encrypted';
+export interface DecodedValue {
+  readonly form: Exclude<ValueFormat, 'auto'> | 'encrypted';
   /** One line of JSON, with all digits of its numbers and its fields in order. */
   json(): string;
   /** The value for people to read: text unchanged, decoded bytes without a final line end. */
   text(): string;
 }
 
-/** @throws DecodeError if the value does not have this format */
-export type Decode = (value: Uint8Array) => Decoded;
+/** @throws ProtoDecodeError if the value does not have this format */
+export type ValueDecoder = (value: Uint8Array) => DecodedValue;
 
 /** Where to find the `.proto` schema. */
-export interface ProtoSource {
+export interface ProtoSchemaSource {
   readonly schema: string;
   readonly type?: string | undefined;
 }
 
-/** @throws ProtoError if the schema cannot be used */
-export function decoderOf(form: Form, proto?: ProtoSource): Decode {
+/** @throws ProtoSchemaError if the schema cannot be used */
+export function createValueDecoder(form: ValueFormat, proto?: ProtoSchemaSource): ValueDecoder {
   switch (form) {
     case 'auto':
-      return recognised;
+      return autoDecode;
     case 'kubernetes':
-      return (value) => storedByKubernetes(value) ?? (value[0] === 0x7b ? json : kubernetes)(value);
+      return (value) => decodeApiServerValue(value) ?? (value[0] === 0x7b ? json : kubernetes)(value);
     case 'cbor':
       return cbor;
     case 'json':
@@ -50,12 +50,12 @@ export function decoderOf(form: Form, proto?: ProtoSource): Decode {
     case 'yaml':
       return yaml;
     case 'msgpack':
-      return endedOrNot((value) => structure(form, decodeMsgpack(value)));
+      return allowFinalNewline((value) => structure(form, decodeMsgpack(value)));
     case 'text':
       return text;
     case 'proto': {
-      const read = protoDecoder(proto?.schema ?? '', proto?.type);
-      return endedOrNot((value) => structure(form, read(value)));
+      const read = createProtoDecoder(proto?.schema ?? '', proto?.type);
+      return allowFinalNewline((value) => structure(form, read(value)));
     }
   }
 }
@@ -63,31 +63,31 @@ export function decoderOf(form: Form, proto?: ProtoSource): Decode {
 /** Deepest nesting of a decoded value. The output formats recurse, and add levels of their own. */
 const depthMax = 400;
 
-/** Returns a JSON text unchanged. @throws DecodeError if it nests too deep to be printed */
-function shallow(json: string): string {
+/** Returns a JSON text unchanged. @throws ProtoDecodeError if it nests too deep to be printed */
+function checkDepth(json: string): string {
   let depth = 0;
-  for (let at = blankEnd(json, 0); at < json.length; at = blankEnd(json, tokenEnd(json, at))) {
-    if (closes(json.charCodeAt(at))) depth--;
-    else if (opens(json.charCodeAt(at)) && ++depth > depthMax) throw new DecodeError('the value nests too deep');
+  for (let at = skipJsonWhitespace(json, 0); at < json.length; at = skipJsonWhitespace(json, jsonTokenEnd(json, at))) {
+    if (isJsonCloseBracket(json.charCodeAt(at))) depth--;
+    else if (isJsonOpenBracket(json.charCodeAt(at)) && ++depth > depthMax) throw new ProtoDecodeError('the value nests too deep');
   }
   return json;
 }
 
-function structure(form: Decoded['form'], content: unknown): Decoded {
-  const line = shallow(jsonOf(content));
-  return { form, json: () => line, text: () => yamlOf(content).trimEnd() };
+function structure(form: DecodedValue['form'], content: unknown): DecodedValue {
+  const line = checkDepth(stringifyDecodedJson(content));
+  return { form, json: () => line, text: () => formatAsYaml(content).trimEnd() };
 }
 
 /**
  * Also accepts a value with a line end after it, which some programs print, and keeps that line
  * end.
  */
-function endedOrNot(decode: Decode): Decode {
+function allowFinalNewline(decode: ValueDecoder): ValueDecoder {
   return (value) => {
     try {
       return decode(value);
     } catch (error) {
-      if (!(error instanceof DecodeError) || value.at(-1) !== 10) throw error;
+      if (!(error instanceof ProtoDecodeError) || value.at(-1) !== 10) throw error;
       try {
         return decode(value.subarray(0, -1));
       } catch {
@@ -97,11 +97,11 @@ function endedOrNot(decode: Decode): Decode {
   };
 }
 
-const kubernetes = endedOrNot((value) => structure('kubernetes', decodeKubernetes(value)));
+const kubernetes = allowFinalNewline((value) => structure('kubernetes', decodeKubernetes(value)));
 
-const cbor = endedOrNot((value) => structure('cbor', decodeCbor(value)));
+const cbor = allowFinalNewline((value) => structure('cbor', decodeCbor(value)));
 
-function encrypted(encryption: Encryption): Decoded {
+function encrypted(encryption: KubernetesEncryptionInfo): DecodedValue {
   const { provider, key, bytes } = encryption;
   return {
     form: 'encrypted',
@@ -111,33 +111,33 @@ function encrypted(encryption: Encryption): Decoded {
 }
 
 /** Decodes the binary formats of an API server, which all have a prefix; undefined without one. */
-function storedByKubernetes(value: Uint8Array): Decoded | undefined {
-  if (isKubernetes(value)) return kubernetes(value);
+function decodeApiServerValue(value: Uint8Array): DecodedValue | undefined {
+  if (isKubernetesProtobuf(value)) return kubernetes(value);
   if (isCbor(value)) return cbor(value);
-  const encryption = parseEncryption(value);
+  const encryption = parseKubernetesEncryption(value);
   return encryption && encrypted(encryption);
 }
 
-function textOf(value: Uint8Array): string {
-  if (!isUtf8(value)) throw new DecodeError('no text: it is no UTF-8');
+function decodeUtf8(value: Uint8Array): string {
+  if (!isUtf8(value)) throw new ProtoDecodeError('no text: it is no UTF-8');
   return utf8Text(value);
 }
 
-function text(value: Uint8Array): Decoded {
-  const all = textOf(value);
+function text(value: Uint8Array): DecodedValue {
+  const all = decodeUtf8(value);
   return { form: 'text', json: () => JSON.stringify(all), text: () => all };
 }
 
-function json(value: Uint8Array): Decoded {
-  const all = textOf(value);
-  checkJson(all);
-  shallow(all);
+function json(value: Uint8Array): DecodedValue {
+  const all = decodeUtf8(value);
+  validateJson(all);
+  checkDepth(all);
   return { form: 'json', json: () => compactJson(all), text: () => indentedJson(all) };
 }
 
-function yaml(value: Uint8Array): Decoded {
-  const all = textOf(value);
-  const content = shallow(jsonOf(parseYaml(all)));
+function yaml(value: Uint8Array): DecodedValue {
+  const all = decodeUtf8(value);
+  const content = checkDepth(stringifyDecodedJson(parseYaml(all)));
   return { form: 'yaml', json: () => content, text: () => all };
 }
 
@@ -145,35 +145,35 @@ function yaml(value: Uint8Array): Decoded {
 const parsedMax = 1024 * 1024;
 
 /** The result of the first decoder that accepts the value. */
-function first(value: Uint8Array, decoders: readonly Decode[]): Decoded | undefined {
+function firstSuccessfulDecode(value: Uint8Array, decoders: readonly ValueDecoder[]): DecodedValue | undefined {
   for (const decode of decoders) {
     try {
       return decode(value);
     } catch (error) {
-      if (!(error instanceof DecodeError)) throw error;
+      if (!(error instanceof ProtoDecodeError)) throw error;
     }
   }
   return undefined;
 }
 
 /** Recognises a value by its first bytes. A single number or word counts as text. */
-function recognised(value: Uint8Array): Decoded {
-  const stored = storedByKubernetes(value);
+function autoDecode(value: Uint8Array): DecodedValue {
+  const stored = decodeApiServerValue(value);
   if (stored !== undefined) return stored;
   if (!isUtf8(value) || value.includes(0)) {
-    const content = first(value, value.length <= parsedMax ? [endedOrNot(namedMsgpack)] : []);
-    if (content === undefined) throw new DecodeError('it is neither text nor of another form that is known');
+    const content = firstSuccessfulDecode(value, value.length <= parsedMax ? [allowFinalNewline(decodeMsgpackMap)] : []);
+    if (content === undefined) throw new ProtoDecodeError('it is neither text nor of another form that is known');
     return content;
   }
   const all = utf8Text(value);
   const decoders = /^\s*[[{]/.test(all) ? [json] : /^(---\s*$|[\w./-]+:(\s|$))/m.test(all) && all.trim().includes('\n') ? [yaml] : [];
-  return (value.length <= parsedMax ? first(value, decoders) : undefined) ?? text(value);
+  return (value.length <= parsedMax ? firstSuccessfulDecode(value, decoders) : undefined) ?? text(value);
 }
 
 /** Almost any few bytes are valid MessagePack, so accept only a map whose keys are strings. */
-function namedMsgpack(value: Uint8Array): Decoded {
+function decodeMsgpackMap(value: Uint8Array): DecodedValue {
   const content = decodeMsgpack(value);
   if (!(content instanceof Map) || content.size === 0 || [...content.keys()].some((name) => typeof name !== 'string'))
-    throw new DecodeError('no map');
+    throw new ProtoDecodeError('no map');
   return structure('msgpack', content);
 }

@@ -1,6 +1,6 @@
 /** Converts parsed YAML to maps, lists and scalars, in time linear in the size of the result. */
 import { type Document, isAlias, isMap, isPair, isScalar, isSeq, type Pair } from 'yaml';
-import { DecodeError } from '../api/proto-io.ts';
+import { ProtoDecodeError } from '../api/proto-io.ts';
 
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
@@ -20,7 +20,7 @@ export class YamlConverter {
     this.#text = text;
   }
 
-  /** @throws DecodeError */
+  /** @throws ProtoDecodeError */
   convert(doc: Document): unknown {
     const [error] = doc.errors;
     if (error?.code === 'RESOURCE_EXHAUSTION') throw this.#invalid('it nests too deep', { range: error.pos });
@@ -29,9 +29,9 @@ export class YamlConverter {
     return this.#content(doc.contents, 0);
   }
 
-  #invalid(cause: string, node: unknown): DecodeError {
+  #invalid(cause: string, node: unknown): ProtoDecodeError {
     const offset = (node as { readonly range?: readonly number[] } | null)?.range?.[0] ?? 0;
-    return new DecodeError(`invalid YAML: ${cause} at line ${this.#text.slice(0, offset).split('\n').length}`);
+    return new ProtoDecodeError(`invalid YAML: ${cause} at line ${this.#text.slice(0, offset).split('\n').length}`);
   }
 
   #content(node: unknown, depth: number): unknown {

@@ -3,34 +3,34 @@ import { Document, parseAllDocuments, parseDocument, Scalar, visit } from 'yaml'
 import { YamlConverter } from './yaml-content.ts';
 
 /** Unicode line ends, spaces and marks that YAML programs treat differently. */
-const unusual = /[\u0085\u00a0\u2028\u2029\ufeff]/g;
+const ambiguousChars = /[\u0085\u00a0\u2028\u2029\ufeff]/g;
 /**
  * Strings that are always quoted. Strings of whitespace alone are among them, since YAML's blocks
  * lose the spaces before a line end.
  */
-const special = /[\u0085\u00a0\u2028\u2029\ufeff]|^\s+$/;
+const alwaysQuotedPattern = /[\u0085\u00a0\u2028\u2029\ufeff]|^\s+$/;
 
 /** Writes a document as text. The strings above get double quotes, with escapes. */
-export function yamlText(doc: Document): string {
+export function stringifyYamlDocument(doc: Document): string {
   visit(doc, {
     Scalar: (_, node) => {
-      if (typeof node.value === 'string' && special.test(node.value)) node.type = Scalar.QUOTE_DOUBLE;
+      if (typeof node.value === 'string' && alwaysQuotedPattern.test(node.value)) node.type = Scalar.QUOTE_DOUBLE;
     },
   });
   // Quoted strings stay on one line: when they are split, YAML does not restore all spaces at the
   // line ends.
   return doc
     .toString({ lineWidth: 0, doubleQuotedMinMultiLineLength: Infinity })
-    .replace(unusual, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+    .replace(ambiguousChars, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** Decoded content as YAML. */
-export function yamlOf(content: unknown): string {
-  return yamlText(new Document(content, { aliasDuplicateObjects: false }));
+export function formatAsYaml(content: unknown): string {
+  return stringifyYamlDocument(new Document(content, { aliasDuplicateObjects: false }));
 }
 
 /** A JSON text as YAML. YAML can parse JSON directly, so integers of any size stay exact. */
-export function yamlOfJson(json: string): string {
+export function jsonToYaml(json: string): string {
   // Not strict, since keys in JSON may be long or repeated.
   const doc = parseDocument(json, { intAsBigInt: true, strict: false, uniqueKeys: false });
   visit(doc, {
@@ -41,7 +41,7 @@ export function yamlOfJson(json: string): string {
       delete node.type;
     },
   });
-  return yamlText(doc);
+  return stringifyYamlDocument(doc);
 }
 
 /**

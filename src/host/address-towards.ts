@@ -6,13 +6,13 @@ import { createSocket } from 'node:dgram';
 import { isIP } from 'node:net';
 import { lookup } from 'node:dns/promises';
 
-export interface Destination {
+export interface RouteDestination {
   readonly host: string;
   readonly port: number;
 }
 
 /** Towards the first of the hosts that has an address and a route; undefined when none has. */
-export async function addressTowards(destinations: readonly Destination[]): Promise<string | undefined> {
+export async function findOutboundAddress(destinations: readonly RouteDestination[]): Promise<string | undefined> {
   for (const destination of destinations) {
     const address = await localAddress(destination);
     if (address !== undefined) return address;
@@ -20,7 +20,7 @@ export async function addressTowards(destinations: readonly Destination[]): Prom
   return undefined;
 }
 
-async function localAddress({ host, port }: Destination): Promise<string | undefined> {
+async function localAddress({ host, port }: RouteDestination): Promise<string | undefined> {
   const address = isIP(host) === 0 ? (await lookup(host).catch(() => undefined))?.address : host;
   if (address === undefined) return undefined;
   const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');

@@ -1,10 +1,10 @@
 /** Delays V8's optimising compiler while a member has just started. */
 import { setFlagsFromString } from 'node:v8';
 import type { Clock } from '../base/clock.ts';
-import { thisProcess } from './heap.ts';
+import { realHeapControl } from './heap.ts';
 
 /** V8's flags for a new member, and for later. */
-interface Optimising {
+interface OptimiserFlags {
   readonly young: string;
   readonly grown: string;
 }
@@ -14,16 +14,16 @@ interface Optimising {
  * of bytecode.
  */
 const budgetBytes = 66 * 1024;
-const byBudget: Optimising = { young: `--interrupt-budget=${8 * budgetBytes}`, grown: `--interrupt-budget=${budgetBytes}` };
+const interruptBudgetFlags: OptimiserFlags = { young: `--interrupt-budget=${8 * budgetBytes}`, grown: `--interrupt-budget=${budgetBytes}` };
 /** From V8 13 (Node 24) on there is also a fast compiler, which is sufficient for that time. */
-const byCompiler: Optimising = { young: '--turbo-filter=-*', grown: '--turbo-filter=*' };
+const compilerTierFlags: OptimiserFlags = { young: '--turbo-filter=-*', grown: '--turbo-filter=*' };
 
 /** CPU time after which a member is no longer new, ms: about 1,500 requests. */
-const youngCpuMs = 900;
-const lookMs = 200;
+const warmUpCpuMs = 900;
+const checkIntervalMs = 200;
 
-/** The parts of the process that `optimiseLater` uses. */
-export interface CompilerProcess {
+/** The parts of the process that `deferV8Optimisation` uses. */
+export interface V8OptimiserControl {
   readonly v8: string;
   cpuMs(): number;
   setFlag(flag: string): void;
@@ -35,18 +35,18 @@ export interface CompilerProcess {
  * percent of puts in Node 20, and saves a seventh of the CPU time for the first 30,000 requests of
  * 1,000 clients in Node 26.
  */
-export function optimiseLater(clock: Clock, compiler: CompilerProcess = thisCompiler): void {
+export function deferV8Optimisation(clock: Clock, compiler: V8OptimiserControl = realOptimiserControl): void {
   const major = Number.parseInt(compiler.v8, 10);
   // V8 12 (Node 22) counts calls by itself, and its fast compiler is disabled.
-  const optimising = major === 11 ? byBudget : major >= 13 ? byCompiler : undefined;
+  const optimising = major === 11 ? interruptBudgetFlags : major >= 13 ? compilerTierFlags : undefined;
   if (optimising === undefined) return;
-  const until = compiler.cpuMs() + youngCpuMs;
+  const until = compiler.cpuMs() + warmUpCpuMs;
   compiler.setFlag(optimising.young);
-  const timer = clock.every(lookMs, () => {
+  const timer = clock.every(checkIntervalMs, () => {
     if (compiler.cpuMs() < until) return;
     timer.cancel();
     compiler.setFlag(optimising.grown);
   });
 }
 
-const thisCompiler: CompilerProcess = { v8: process.versions.v8, cpuMs: thisProcess.cpuMs, setFlag: setFlagsFromString };
+const realOptimiserControl: V8OptimiserControl = { v8: process.versions.v8, cpuMs: realHeapControl.cpuMs, setFlag: setFlagsFromString };

@@ -2,7 +2,7 @@
  * Reads the serial numbers from certificate revocation lists with a strict DER parser. Ignores
  * signature and dates, as etcd does.
  */
-import { derChildren, derValueAt, type DerValue } from '../base/der.ts';
+import { parseDerChildren, parseDerValue, type DerValue } from '../base/der.ts';
 
 /** Larger lists are refused. A MiB holds about 25,000 revoked certificates. */
 export const crlBytesMax = 16 * 1024 * 1024;
@@ -18,9 +18,9 @@ const bitString = 0x03;
  * DER.
  * @throws Error `x509: malformed crl`
  */
-export function revokedSerials(file: Uint8Array): ReadonlySet<string> {
-  const der = derOf(Buffer.from(file.buffer, file.byteOffset, file.byteLength));
-  const list = derValueAt(der, 0, der.length);
+export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
+  const der = decodeCrlToDer(Buffer.from(file.buffer, file.byteOffset, file.byteLength));
+  const list = parseDerValue(der, 0, der.length);
   if (list?.tag !== sequence || list.to !== der.length) throw malformed();
   const [body, algorithm, signature] = children(der, list);
   if (body?.tag !== sequence || algorithm?.tag !== sequence || signature?.tag !== bitString) throw malformed();
@@ -35,16 +35,16 @@ export function revokedSerials(file: Uint8Array): ReadonlySet<string> {
   for (const entry of children(der, entries)) {
     const serial = entry.tag === sequence ? children(der, entry)[0] : undefined;
     if (serial?.tag !== integer || serial.to === serial.from) throw malformed();
-    serials.add(normalSerial(der.toString('hex', serial.from, serial.to)));
+    serials.add(normalizeCertSerial(der.toString('hex', serial.from, serial.to)));
   }
   return serials;
 }
 
-export function normalSerial(hex: string): string {
+export function normalizeCertSerial(hex: string): string {
   return hex.toUpperCase().replace(/^0+(?=.)/, '');
 }
 
-function derOf(file: Buffer): Buffer {
+function decodeCrlToDer(file: Buffer): Buffer {
   if (file.length > crlBytesMax) throw malformed();
   if (file[0] === sequence) return file;
   const m = /-----BEGIN X509 CRL-----([A-Za-z0-9+/=\s]*)-----END X509 CRL-----/.exec(file.toString('latin1'));
@@ -57,7 +57,7 @@ function isTime(value: DerValue | undefined): boolean {
 }
 
 function children(der: Buffer, parent: DerValue): DerValue[] {
-  const found = derChildren(der, parent);
+  const found = parseDerChildren(der, parent);
   if (found === undefined) throw malformed();
   return found;
 }

@@ -9,7 +9,7 @@ import { invariant } from '../base/invariant.ts';
 type JobDone = (error: DiskError | undefined, syncMs: number) => void;
 
 /** The parts of a file that a thread uses. */
-export interface ThreadFile extends DiskFile {
+export interface DiskThreadFile extends DiskFile {
   readonly fd: number;
   /** A descriptor that reads or writes past the page cache, if the system has that. */
   uncachedFd(): number | undefined;
@@ -18,10 +18,10 @@ export interface ThreadFile extends DiskFile {
   releaseFd(): void;
 }
 
-export interface Job {
+export interface DiskJob {
   readonly ops: readonly DiskOp[];
   readonly done: JobDone;
-  readonly owner: DiskHandle;
+  readonly owner: DiskThreadHandle;
   /** The first operation that was not passed on completely, and how many of its bytes were. */
   next: number;
   written: number;
@@ -30,20 +30,20 @@ export interface Job {
 }
 
 /** The parts of a thread that a handle uses. */
-export interface JobTaker {
+export interface DiskJobQueue {
   readonly name: string;
-  submit(job: Job, brief: boolean): void;
+  submit(job: DiskJob, brief: boolean): void;
   /** Called when a handle is closed. */
   release(): void;
 }
 
 /** One of the handles that share a thread. */
-export class DiskHandle implements DiskThread {
-  readonly #thread: JobTaker;
+export class DiskThreadHandle implements DiskThread {
+  readonly #thread: DiskJobQueue;
   #closed = false;
   pending = 0;
 
-  constructor(thread: JobTaker) {
+  constructor(thread: DiskJobQueue) {
     this.#thread = thread;
   }
 
@@ -66,7 +66,7 @@ export function errnoName(errno: number): string {
 }
 
 /** The operation and path for an error. */
-export function subject(op: DiskOp): { op: string; path: string } {
+export function diskOpErrorContext(op: DiskOp): { op: string; path: string } {
   if ('file' in op) return { op: op.kind, path: op.file.path };
   return { op: op.kind, path: op.kind === 'rename' ? op.from : op.path };
 }

@@ -5,7 +5,7 @@
  */
 import * as fs from 'node:fs';
 import { DiskError, type DiskOp, type DiskThread } from '../base/disk.ts';
-import { DiskHandle, type Job, subject, type ThreadFile } from './disk-job.ts';
+import { DiskThreadHandle, type DiskJob, diskOpErrorContext, type DiskThreadFile } from './disk-job.ts';
 import { UncachedIo } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
@@ -21,7 +21,7 @@ export class PooledDiskThread {
   readonly name: string;
   readonly #skipSyncs: boolean;
   readonly #onEnd: () => void;
-  readonly #jobs: Job[] = [];
+  readonly #jobs: DiskJob[] = [];
   readonly #uncached = new UncachedIo();
   #handles = 0;
 
@@ -33,41 +33,41 @@ export class PooledDiskThread {
 
   handle(): DiskThread {
     this.#handles++;
-    return new DiskHandle(this);
+    return new DiskThreadHandle(this);
   }
 
   release(): void {
     if (--this.#handles === 0) this.#onEnd();
   }
 
-  submit(job: Job): void {
-    for (const op of job.ops) if ('file' in op) (op.file as ThreadFile).retainFd();
+  submit(job: DiskJob): void {
+    for (const op of job.ops) if ('file' in op) (op.file as DiskThreadFile).retainFd();
     this.#jobs.push(job);
     // `done` must not be called before `submit` has returned.
-    if (this.#jobs.length === 1) process.nextTick(() => this.#goOn(job));
+    if (this.#jobs.length === 1) process.nextTick(() => this.#runNextOp(job));
   }
 
-  #goOn(job: Job): void {
+  #runNextOp(job: DiskJob): void {
     const op = job.error === undefined ? job.ops[job.next] : undefined;
     if (op === undefined) this.#finish(job);
     else
       this.#perform(job, op, (error) => {
-        if (error) job.error = new DiskError({ code: error.code ?? 'EIO', ...subject(op), cause: error });
+        if (error) job.error = new DiskError({ code: error.code ?? 'EIO', ...diskOpErrorContext(op), cause: error });
         job.next++;
-        this.#goOn(job);
+        this.#runNextOp(job);
       });
   }
 
-  #finish(job: Job): void {
+  #finish(job: DiskJob): void {
     this.#jobs.shift();
-    for (const op of job.ops) if ('file' in op) (op.file as ThreadFile).releaseFd();
+    for (const op of job.ops) if ('file' in op) (op.file as DiskThreadFile).releaseFd();
     job.owner.pending--;
     const next = this.#jobs[0];
-    if (next !== undefined) process.nextTick(() => this.#goOn(next));
+    if (next !== undefined) process.nextTick(() => this.#runNextOp(next));
     job.done(job.error, job.syncMs);
   }
 
-  #perform(job: Job, op: DiskOp, done: Done): void {
+  #perform(job: DiskJob, op: DiskOp, done: Done): void {
     switch (op.kind) {
       case 'write':
         this.#write(op, done);
@@ -76,13 +76,13 @@ export class PooledDiskThread {
         this.#read(op, done);
         return;
       case 'sync':
-        this.#timed(job, done, (timed) => fs.fdatasync((op.file as ThreadFile).fd, timed));
+        this.#timed(job, done, (timed) => fs.fdatasync((op.file as DiskThreadFile).fd, timed));
         return;
       case 'truncate':
-        fs.ftruncate((op.file as ThreadFile).fd, op.bytes, done);
+        fs.ftruncate((op.file as DiskThreadFile).fd, op.bytes, done);
         return;
       case 'allocate':
-        allocate((op.file as ThreadFile).fd, op.bytes, done);
+        allocate((op.file as DiskThreadFile).fd, op.bytes, done);
         return;
       case 'rename':
         fs.rename(op.from, op.to, done);
@@ -97,18 +97,18 @@ export class PooledDiskThread {
   }
 
   #write({ file, bytes, position, uncached }: Extract<DiskOp, { kind: 'write' }>, done: Done): void {
-    const to = file as ThreadFile;
+    const to = file as DiskThreadFile;
     if (uncached !== true) writeAll(to.fd, bytes, position, done);
     else this.#uncached.write(to.uncachedFd(), bytes, position, (n) => writeAll(to.fd, bytes.subarray(n), position + n, done));
   }
 
   #read({ file, into, position, uncached }: Extract<DiskOp, { kind: 'read' }>, done: Done): void {
-    const from = file as ThreadFile;
+    const from = file as DiskThreadFile;
     if (uncached !== true) readAll(from.fd, into, position, done);
     else this.#uncached.read(from.uncachedFd(), into, position, (n) => readAll(from.fd, into.subarray(n), position + n, done));
   }
 
-  #timed(job: Job, done: Done, sync: (timed: Done) => void): void {
+  #timed(job: DiskJob, done: Done, sync: (timed: Done) => void): void {
     if (this.#skipSyncs) {
       done(null);
       return;

@@ -9,9 +9,9 @@
 import { SHARE_ENV, type Worker } from 'node:worker_threads';
 import { DiskError, type DiskOp, type DiskThread } from '../base/disk.ts';
 import { invariant } from '../base/invariant.ts';
-import { DiskHandle, errnoName, type Job, subject, type ThreadFile } from './disk-job.ts';
+import { DiskThreadHandle, errnoName, type DiskJob, diskOpErrorContext, type DiskThreadFile } from './disk-job.ts';
 import * as ring from './disk-ring.ts';
-import { startWorker } from './start-worker.ts';
+import { startWorkerThread } from './start-worker.ts';
 
 /** Size of one piece of shared staging memory, in bytes: about what a busy log writes at a time. */
 const stagingBytes = 1 << 18;
@@ -20,7 +20,7 @@ const stagingBytes = 1 << 18;
  * thread ends; when none is free, jobs wait. They are never freed earlier: the worker's garbage
  * collector would release them only after gigabytes, since the worker creates no other garbage.
  */
-const stagingPiecesMax = 16;
+const stagingBuffersMax = 16;
 /**
  * Bytes of a job that are passed to the thread at a time. The beginning of a long job is written
  * while the rest is copied.
@@ -32,10 +32,10 @@ const partBytesMax = 1 << 20;
  * up the thread and then the event loop takes about 30 µs each, which on a fast device is as much
  * as the sync itself. A device counts as fast until a sync is slow.
  */
-export const quickSyncMsDefault = 0.5;
+export const inlineSyncMsDefault = 0.5;
 /** Number of jobs in the average. */
 const syncsAveraged = 32;
-const heldUpMsMin = 5;
+const slowSyncMsMin = 5;
 /**
  * After a slow sync on the calling thread, some fast ones must follow in the disk thread before the
  * next job runs on the calling thread. With each such delay, their required number grows by this
@@ -43,18 +43,18 @@ const heldUpMsMin = 5;
  */
 const quickSyncsGrowth = 8;
 
-interface Staging {
+interface StagingBuffer {
   readonly bytes: Uint8Array;
   /** The number of parts in the ring whose bytes are in this piece. */
   parts: number;
 }
 
 /** The part of a job that is put into the ring at once: all of it, unless the job is long. */
-interface Part {
-  readonly job: Job;
+interface JobPart {
+  readonly job: DiskJob;
   readonly slots: number;
   /** The staging memory that holds its bytes. */
-  readonly staged: readonly Staging[];
+  readonly staged: readonly StagingBuffer[];
   readonly last: boolean;
 }
 
@@ -64,7 +64,7 @@ export type DiskWorkerThread = Pick<Worker, 'ref' | 'unref' | 'postMessage'> & {
 };
 
 function startDiskWorker(name: string, workerData: ring.DiskWorkerData): DiskWorkerThread {
-  return startWorker('disk', {
+  return startWorkerThread('disk', {
     name: `disk:${name}`,
     workerData,
     env: SHARE_ENV,
@@ -92,29 +92,29 @@ export class SharedDiskThread {
   readonly name: string;
   readonly #skipSyncs: boolean;
   readonly #quickSyncMs: number;
-  readonly #heldUpMs: number;
+  readonly #slowSyncMs: number;
   readonly #onEnd: () => void;
   readonly #start: typeof startDiskWorker;
-  readonly #memory = new SharedArrayBuffer(ring.ringBytes);
+  readonly #memory = new SharedArrayBuffer(ring.diskRingBytes);
   #worker: DiskWorkerThread | undefined;
   /** Whether the worker has started. */
   #isUp = false;
-  readonly #ring = ring.ringOver(this.#memory);
+  readonly #ring = ring.createDiskRingView(this.#memory);
   readonly #buffers: (SharedArrayBuffer | undefined)[] = [];
-  readonly #generations: number[] = new Array<number>(ring.bufferSlots).fill(0);
+  readonly #generations: number[] = new Array<number>(ring.ringBufferSlotCount).fill(0);
   #nextBuffer = 0;
   /** The staging piece that is being filled. */
-  #staging: Staging | undefined;
+  #staging: StagingBuffer | undefined;
   #stagingUsed = 0;
-  readonly #stagingFree: Staging[] = [];
-  #stagingPieces = 0;
+  readonly #stagingFree: StagingBuffer[] = [];
+  #stagingBufferCount = 0;
   /** Parts in the ring. */
-  #running: Part[] = [];
+  #running: JobPart[] = [];
   #runningFrom = 0;
   /** The operation in each slot of the ring. */
-  readonly #slotOps: (DiskOp | undefined)[] = new Array<DiskOp | undefined>(ring.opSlots).fill(undefined);
+  readonly #slotOps: (DiskOp | undefined)[] = new Array<DiskOp | undefined>(ring.ringOpSlotCount).fill(undefined);
   /** Jobs that wait for a slot or for memory. The first one may be partly in the ring. */
-  readonly #waiting: Job[] = [];
+  readonly #waiting: DiskJob[] = [];
   /** Number of jobs that were passed to the thread and are not done. */
   #jobs = 0;
   #submitted = 0;
@@ -122,7 +122,7 @@ export class SharedDiskThread {
   #handles = 0;
   /** Average duration of a job's syncs, ms. */
   #syncMs = 0;
-  /** Number of jobs since the last one whose syncs took longer than `#heldUpMs`. */
+  /** Number of jobs since the last one whose syncs took longer than `#slowSyncMs`. */
   #quickSyncs = 0;
   #quickSyncsWanted = 0;
   /** Number of jobs that ran on the calling thread and whose `done` was not called yet. */
@@ -133,39 +133,39 @@ export class SharedDiskThread {
     this.name = options.name;
     this.#skipSyncs = options.skipSyncs;
     this.#quickSyncMs = options.quickSyncMs;
-    this.#heldUpMs = Math.max(heldUpMsMin, options.quickSyncMs);
+    this.#slowSyncMs = Math.max(slowSyncMsMin, options.quickSyncMs);
     this.#onEnd = options.onEnd;
     this.#start = options.start ?? startDiskWorker;
   }
 
-  #started(): DiskWorkerThread {
+  #ensureWorker(): DiskWorkerThread {
     if (this.#worker !== undefined) return this.#worker;
     const worker = this.#start(this.name, { memory: this.#memory });
     this.#worker = worker;
     worker.on('online', () => (this.#isUp = true));
     worker.on('message', () => this.#drain());
-    worker.on('error', (error) => this.#break(error));
-    worker.on('exit', () => this.#break(undefined));
+    worker.on('error', (error) => this.#onWorkerExit(error));
+    worker.on('exit', () => this.#onWorkerExit(undefined));
     worker.unref();
     return worker;
   }
 
   handle(): DiskThread {
     this.#handles++;
-    return new DiskHandle(this);
+    return new DiskThreadHandle(this);
   }
 
-  submit(job: Job, brief: boolean): void {
-    for (const op of job.ops) if ('file' in op) (op.file as ThreadFile).retainFd();
-    if (!brief) this.#started();
+  submit(job: DiskJob, brief: boolean): void {
+    for (const op of job.ops) if ('file' in op) (op.file as DiskThreadFile).retainFd();
+    if (!brief) this.#ensureWorker();
     // While the worker starts, somewhat longer jobs run here, too.
     const isForHere = brief || (!this.#isUp && isSmall(job));
     if (isForHere && this.#isQuick && this.#pending === 0 && this.#broken === undefined) {
-      this.#runInPlace(job);
+      this.#runInline(job);
       return;
     }
     // The process must not end before its jobs are done.
-    if (this.#jobs === 0) this.#started().ref();
+    if (this.#jobs === 0) this.#ensureWorker().ref();
     this.#jobs++;
     this.#waiting.push(job);
     this.#startWaiting();
@@ -178,10 +178,10 @@ export class SharedDiskThread {
 
   #noteSync(ms: number): void {
     this.#syncMs += (ms - this.#syncMs) / syncsAveraged;
-    this.#quickSyncs = ms > this.#heldUpMs ? 0 : this.#quickSyncs + 1;
+    this.#quickSyncs = ms > this.#slowSyncMs ? 0 : this.#quickSyncs + 1;
   }
 
-  #runInPlace(job: Job): void {
+  #runInline(job: DiskJob): void {
     let error: DiskError | undefined;
     let syncMs = 0;
     for (const op of job.ops) {
@@ -199,7 +199,7 @@ export class SharedDiskThread {
         break;
       }
     }
-    if (syncMs > this.#heldUpMs) this.#quickSyncsWanted = Math.max(this.#quickSyncsWanted, syncsAveraged) * quickSyncsGrowth;
+    if (syncMs > this.#slowSyncMs) this.#quickSyncsWanted = Math.max(this.#quickSyncsWanted, syncsAveraged) * quickSyncsGrowth;
     this.#inPlace++;
     process.nextTick(() => {
       this.#inPlace--;
@@ -220,7 +220,7 @@ export class SharedDiskThread {
 
   #end(): void {
     if (this.#worker === undefined || this.#broken !== undefined) return;
-    this.#setOp(ring.opCode.exit, -1, undefined);
+    this.#setOp(ring.diskOpCode.exit, -1, undefined);
     this.#publish();
   }
 
@@ -237,17 +237,17 @@ export class SharedDiskThread {
   }
 
   /** Returns whether this was the job's last part; undefined when there is no room. */
-  #startPart(job: Job): boolean | undefined {
+  #startPart(job: DiskJob): boolean | undefined {
     if (this.#running.length === this.#runningFrom) this.#stagingUsed = 0;
     // One slot is reserved for ending the thread.
-    const free = ring.opSlots - 1 - ((this.#submitted - this.#completed) | 0);
-    const staged: Staging[] = [];
+    const free = ring.ringOpSlotCount - 1 - ((this.#submitted - this.#completed) | 0);
+    const staged: StagingBuffer[] = [];
     const first = this.#submitted;
     let bytes = 0;
     if (free > 0 && (job.ops.length === 0 || job.error !== undefined)) {
       // Skip the rest of a failed job, and mark its end for the thread.
       job.next = job.ops.length;
-      this.#setOp(ring.opCode.nothing, -1, undefined);
+      this.#setOp(ring.diskOpCode.nothing, -1, undefined);
     }
     while (job.next < job.ops.length && ((this.#submitted - first) | 0) < free && bytes < partBytesMax) {
       const op = job.ops[job.next] as DiskOp;
@@ -264,28 +264,28 @@ export class SharedDiskThread {
     const slots = (this.#submitted - first) | 0;
     if (slots === 0) return undefined;
     const last = job.next === job.ops.length;
-    const at = ((this.#submitted - 1) & (ring.opSlots - 1)) * ring.opInts + ring.lastAt;
-    this.#ring.ops[at] = last ? ring.last.ofJob : ring.last.ofPart;
+    const at = ((this.#submitted - 1) & (ring.ringOpSlotCount - 1)) * ring.intsPerRingOp + ring.opEndMarkerField;
+    this.#ring.ops[at] = last ? ring.opEndMarker.ofJob : ring.opEndMarker.ofPart;
     this.#running.push({ job, slots, staged, last });
     return last;
   }
 
   #publish(): void {
     const { control } = this.#ring;
-    Atomics.store(control, ring.submittedAt, this.#submitted);
-    Atomics.notify(control, ring.submittedAt, 1);
+    Atomics.store(control, ring.submittedCounterIndex, this.#submitted);
+    Atomics.notify(control, ring.submittedCounterIndex, 1);
   }
 
   /** Fills the next slot; returns its number. */
   #setOp(code: number, fd: number, op: DiskOp | undefined): number {
-    const slot = this.#submitted & (ring.opSlots - 1);
+    const slot = this.#submitted & (ring.ringOpSlotCount - 1);
     this.#slotOps[slot] = op;
     const { ops, durations } = this.#ring;
-    const at = slot * ring.opInts;
-    ops[at + ring.codeAt] = code;
-    ops[at + ring.fdAt] = fd;
-    ops[at + ring.statusAt] = 0;
-    ops[at + ring.lastAt] = ring.last.no;
+    const at = slot * ring.intsPerRingOp;
+    ops[at + ring.opCodeField] = code;
+    ops[at + ring.opFdField] = fd;
+    ops[at + ring.opStatusField] = 0;
+    ops[at + ring.opEndMarkerField] = ring.opEndMarker.no;
     durations[slot] = 0;
     this.#submitted = (this.#submitted + 1) | 0;
     return slot;
@@ -297,27 +297,27 @@ export class SharedDiskThread {
       case 'read':
         throw new Error(`an urgent disk thread does not read: ${op.file.path}`);
       case 'sync':
-        this.#setOp(this.#skipSyncs ? ring.opCode.nothing : ring.opCode.sync, (op.file as ThreadFile).fd, op);
+        this.#setOp(this.#skipSyncs ? ring.diskOpCode.nothing : ring.diskOpCode.sync, (op.file as DiskThreadFile).fd, op);
         return;
       case 'truncate':
-        positions[this.#setOp(ring.opCode.truncate, (op.file as ThreadFile).fd, op)] = op.bytes;
+        positions[this.#setOp(ring.diskOpCode.truncate, (op.file as DiskThreadFile).fd, op)] = op.bytes;
         return;
       case 'allocate':
-        positions[this.#setOp(ring.opCode.allocate, (op.file as ThreadFile).fd, op)] = op.bytes;
+        positions[this.#setOp(ring.diskOpCode.allocate, (op.file as DiskThreadFile).fd, op)] = op.bytes;
         return;
       case 'rename':
-        this.#setOp(ring.opCode.rename, -1, op);
-        this.#tell({ paths: [op.from, op.to] });
+        this.#setOp(ring.diskOpCode.rename, -1, op);
+        this.#postToWorker({ paths: [op.from, op.to] });
         return;
       case 'unlink':
-        this.#setOp(ring.opCode.unlink, -1, op);
-        this.#tell({ paths: [op.path] });
+        this.#setOp(ring.diskOpCode.unlink, -1, op);
+        this.#postToWorker({ paths: [op.path] });
         return;
       case 'syncDir':
-        if (this.#skipSyncs) this.#setOp(ring.opCode.nothing, -1, op);
+        if (this.#skipSyncs) this.#setOp(ring.diskOpCode.nothing, -1, op);
         else {
-          this.#setOp(ring.opCode.syncDir, -1, op);
-          this.#tell({ paths: [op.path] });
+          this.#setOp(ring.diskOpCode.syncDir, -1, op);
+          this.#postToWorker({ paths: [op.path] });
         }
         return;
     }
@@ -327,29 +327,29 @@ export class SharedDiskThread {
    * Adds a write of as many bytes, starting at `from`, as one piece can hold.
    * @returns their number; undefined when no memory is free
    */
-  #encodeWrite(op: Extract<DiskOp, { kind: 'write' }>, from: number, staged: Staging[]): number | undefined {
+  #encodeWrite(op: Extract<DiskOp, { kind: 'write' }>, from: number, staged: StagingBuffer[]): number | undefined {
     const bytes =
       op.bytes.length === 0 || op.bytes.buffer instanceof SharedArrayBuffer ? op.bytes : this.#stage(op.bytes.subarray(from), staged);
     if (bytes === undefined) return undefined;
-    const slot = this.#setOp(bytes.length === 0 ? ring.opCode.nothing : ring.opCode.write, (op.file as ThreadFile).fd, op);
+    const slot = this.#setOp(bytes.length === 0 ? ring.diskOpCode.nothing : ring.diskOpCode.write, (op.file as DiskThreadFile).fd, op);
     if (bytes.length === 0) return 0;
     this.#ring.positions[slot] = op.position + from;
     const buffer = bytes.buffer as SharedArrayBuffer;
     let known = this.#buffers.indexOf(buffer);
     if (known === -1) {
       known = this.#nextBuffer;
-      this.#nextBuffer = (known + 1) % ring.bufferSlots;
+      this.#nextBuffer = (known + 1) % ring.ringBufferSlotCount;
       this.#buffers[known] = buffer;
       const generation = ((this.#generations[known] as number) + 1) | 0;
       this.#generations[known] = generation;
-      this.#tell({ buffer, slot: known, generation });
+      this.#postToWorker({ buffer, slot: known, generation });
     }
     const { ops } = this.#ring;
-    const at = slot * ring.opInts;
-    ops[at + ring.bufferSlotAt] = known;
-    ops[at + ring.bufferGenerationAt] = this.#generations[known] as number;
-    ops[at + ring.offsetAt] = bytes.byteOffset;
-    ops[at + ring.lengthAt] = bytes.length;
+    const at = slot * ring.intsPerRingOp;
+    ops[at + ring.opBufferSlotField] = known;
+    ops[at + ring.opBufferGenerationField] = this.#generations[known] as number;
+    ops[at + ring.opOffsetField] = bytes.byteOffset;
+    ops[at + ring.opLengthField] = bytes.length;
     return bytes.length;
   }
 
@@ -358,7 +358,7 @@ export class SharedDiskThread {
    * has the same alignment as the source, since V8 copies to shared memory by words only then, and
    * otherwise by bytes.
    */
-  #stage(bytes: Uint8Array, staged: Staging[]): Uint8Array | undefined {
+  #stage(bytes: Uint8Array, staged: StagingBuffer[]): Uint8Array | undefined {
     let from = ((this.#stagingUsed + 7) & ~7) + (bytes.byteOffset & 7);
     let staging = this.#staging;
     if (staging === undefined || from + bytes.length > stagingBytes) {
@@ -381,26 +381,26 @@ export class SharedDiskThread {
     return view;
   }
 
-  #takeStaging(): Staging | undefined {
+  #takeStaging(): StagingBuffer | undefined {
     const free = this.#stagingFree.pop();
-    if (free !== undefined || this.#stagingPieces === stagingPiecesMax) return free;
-    this.#stagingPieces++;
+    if (free !== undefined || this.#stagingBufferCount === stagingBuffersMax) return free;
+    this.#stagingBufferCount++;
     return { bytes: new Uint8Array(new SharedArrayBuffer(stagingBytes)), parts: 0 };
   }
 
-  #tell(message: ring.RingMessage): void {
-    this.#started().postMessage(message);
+  #postToWorker(message: ring.DiskRingMessage): void {
+    this.#ensureWorker().postMessage(message);
   }
 
   #drain(): void {
     // Clear the flag before reading the counter: a job that finishes afterwards then sends a new
     // message.
-    Atomics.store(this.#ring.control, ring.wokenAt, 0);
-    const completed = Atomics.load(this.#ring.control, ring.completedAt);
+    Atomics.store(this.#ring.control, ring.wakePendingFlagIndex, 0);
+    const completed = Atomics.load(this.#ring.control, ring.completedCounterIndex);
     while (this.#completed !== completed) {
-      const part = this.#running[this.#runningFrom] as Part;
+      const part = this.#running[this.#runningFrom] as JobPart;
       this.#runningFrom++;
-      if (this.#runningFrom === this.#running.length || this.#runningFrom === ring.opSlots) {
+      if (this.#runningFrom === this.#running.length || this.#runningFrom === ring.ringOpSlotCount) {
         this.#running = this.#running.slice(this.#runningFrom);
         this.#runningFrom = 0;
       }
@@ -409,14 +409,14 @@ export class SharedDiskThread {
     this.#startWaiting();
   }
 
-  #finish(part: Part): void {
+  #finish(part: JobPart): void {
     const { job } = part;
     const { ops, durations } = this.#ring;
     for (let i = 0; i < part.slots; i++) {
-      const slot = (this.#completed + i) & (ring.opSlots - 1);
-      const status = ops[slot * ring.opInts + ring.statusAt] as number;
+      const slot = (this.#completed + i) & (ring.ringOpSlotCount - 1);
+      const status = ops[slot * ring.intsPerRingOp + ring.opStatusField] as number;
       job.syncMs += durations[slot] as number;
-      if (status < 0) job.error = new DiskError({ code: errnoName(status), ...subject(this.#slotOps[slot] as DiskOp) });
+      if (status < 0) job.error = new DiskError({ code: errnoName(status), ...diskOpErrorContext(this.#slotOps[slot] as DiskOp) });
       this.#slotOps[slot] = undefined;
     }
     this.#completed = (this.#completed + part.slots) | 0;
@@ -426,9 +426,9 @@ export class SharedDiskThread {
     this.jobDone(job, job.error, job.syncMs);
   }
 
-  jobDone(job: Job, error: DiskError | undefined, syncMs: number): void {
+  jobDone(job: DiskJob, error: DiskError | undefined, syncMs: number): void {
     if (syncMs > 0) this.#noteSync(syncMs);
-    for (const op of job.ops) if ('file' in op) (op.file as ThreadFile).releaseFd();
+    for (const op of job.ops) if ('file' in op) (op.file as DiskThreadFile).releaseFd();
     job.owner.pending--;
     if (this.#jobs === 0) this.#worker?.unref();
     if (this.#pending === 0 && this.#handles === 0) this.#end();
@@ -439,7 +439,7 @@ export class SharedDiskThread {
    * Called when the worker has ended: expected after the last handle was closed; otherwise all jobs
    * fail.
    */
-  #break(cause: unknown): void {
+  #onWorkerExit(cause: unknown): void {
     if (this.#broken !== undefined) return;
     this.#drain();
     this.#broken = new DiskError({ code: failureCode(cause), op: 'thread', path: this.name, cause });
@@ -464,7 +464,7 @@ function failureCode(cause: unknown): string {
 }
 
 /** Whether a job only writes and syncs up to some hundred kilobytes. */
-function isSmall({ ops }: Job): boolean {
+function isSmall({ ops }: DiskJob): boolean {
   let bytes = 0;
   for (const op of ops) {
     if (op.kind === 'write') bytes += op.bytes.length;

@@ -21,14 +21,14 @@ export class DiskWorker {
   readonly #buffers: { readonly bytes: Uint8Array; readonly generation: number }[] = [];
 
   constructor(memory: SharedArrayBuffer, port: MessagePort) {
-    this.#ring = ring.ringOver(memory);
+    this.#ring = ring.createDiskRingView(memory);
     this.#port = port;
   }
 
   /** Returns when the thread should end. */
   run(): void {
     const { control } = this.#ring;
-    do while (Atomics.load(control, ring.submittedAt) === this.#next) Atomics.wait(control, ring.submittedAt, this.#next);
+    do while (Atomics.load(control, ring.submittedCounterIndex) === this.#next) Atomics.wait(control, ring.submittedCounterIndex, this.#next);
     while (this.runPart());
   }
 
@@ -38,57 +38,57 @@ export class DiskWorker {
    */
   runPart(): boolean {
     const { control, ops } = this.#ring;
-    for (let last: number = ring.last.no; last === ring.last.no;) {
-      const slot = this.#next & (ring.opSlots - 1);
-      const at = slot * ring.opInts;
-      const code = ops[at + ring.codeAt] as number;
-      if (code === ring.opCode.exit) return false;
+    for (let last: number = ring.opEndMarker.no; last === ring.opEndMarker.no;) {
+      const slot = this.#next & (ring.ringOpSlotCount - 1);
+      const at = slot * ring.intsPerRingOp;
+      const code = ops[at + ring.opCodeField] as number;
+      if (code === ring.diskOpCode.exit) return false;
       if (this.#failed) {
-        if (code >= ring.opCode.rename) this.#nextPaths();
-        ops[at + ring.statusAt] = ring.statusSkipped;
+        if (code >= ring.diskOpCode.rename) this.#nextPaths();
+        ops[at + ring.opStatusField] = ring.opStatusSkipped;
       } else {
         const status = this.#perform(code, at, slot);
-        ops[at + ring.statusAt] = status;
+        ops[at + ring.opStatusField] = status;
         this.#failed = status !== 0;
       }
       this.#next = (this.#next + 1) | 0;
-      last = ops[at + ring.lastAt] as number;
-      if (last === ring.last.ofJob) this.#failed = false;
+      last = ops[at + ring.opEndMarkerField] as number;
+      if (last === ring.opEndMarker.ofJob) this.#failed = false;
     }
-    Atomics.store(control, ring.completedAt, this.#next);
-    if (Atomics.exchange(control, ring.wokenAt, 1) === 0) this.#port.postMessage(null);
+    Atomics.store(control, ring.completedCounterIndex, this.#next);
+    if (Atomics.exchange(control, ring.wakePendingFlagIndex, 1) === 0) this.#port.postMessage(null);
     return true;
   }
 
   #perform(code: number, at: number, slot: number): number {
     const { ops, positions } = this.#ring;
-    const fd = ops[at + ring.fdAt] as number;
+    const fd = ops[at + ring.opFdField] as number;
     const position = positions[slot] as number;
     try {
       switch (code) {
-        case ring.opCode.write: {
-          const bytes = this.#bufferOf(ops[at + ring.bufferSlotAt] as number, ops[at + ring.bufferGenerationAt] as number);
-          writeAll(fd, bytes, ops[at + ring.offsetAt] as number, ops[at + ring.lengthAt] as number, position);
+        case ring.diskOpCode.write: {
+          const bytes = this.#bufferOf(ops[at + ring.opBufferSlotField] as number, ops[at + ring.opBufferGenerationField] as number);
+          writeAll(fd, bytes, ops[at + ring.opOffsetField] as number, ops[at + ring.opLengthField] as number, position);
           break;
         }
-        case ring.opCode.sync:
+        case ring.diskOpCode.sync:
           this.#timed(slot, () => fs.fdatasyncSync(fd));
           break;
-        case ring.opCode.truncate:
+        case ring.diskOpCode.truncate:
           fs.ftruncateSync(fd, position);
           break;
-        case ring.opCode.allocate:
+        case ring.diskOpCode.allocate:
           allocate(fd, position);
           break;
-        case ring.opCode.rename: {
+        case ring.diskOpCode.rename: {
           const [from, to] = this.#nextPaths();
           fs.renameSync(from as string, to as string);
           break;
         }
-        case ring.opCode.unlink:
+        case ring.diskOpCode.unlink:
           fs.unlinkSync(this.#nextPaths()[0] as string);
           break;
-        case ring.opCode.syncDir: {
+        case ring.diskOpCode.syncDir: {
           const path = this.#nextPaths()[0] as string;
           this.#timed(slot, () => syncDir(path));
           break;
@@ -107,14 +107,14 @@ export class DiskWorker {
   }
 
   /** Never has to wait: the event loop sends a message before the operation that needs it. */
-  #nextMessage(): ring.RingMessage {
+  #nextMessage(): ring.DiskRingMessage {
     for (;;) {
-      const received = receiveMessageOnPort(this.#port) as { message: ring.RingMessage } | undefined;
+      const received = receiveMessageOnPort(this.#port) as { message: ring.DiskRingMessage } | undefined;
       if (received !== undefined) return received.message;
     }
   }
 
-  #learn(message: Extract<ring.RingMessage, { buffer: unknown }>): void {
+  #handleMessage(message: Extract<ring.DiskRingMessage, { buffer: unknown }>): void {
     this.#buffers[message.slot] = { bytes: new Uint8Array(message.buffer), generation: message.generation };
   }
 
@@ -123,7 +123,7 @@ export class DiskWorker {
       const message = this.#nextMessage();
       if ('paths' in message) return message.paths;
       // The message belonged to a write that was skipped.
-      this.#learn(message);
+      this.#handleMessage(message);
     }
   }
 
@@ -133,7 +133,7 @@ export class DiskWorker {
       if (known?.generation === generation) return known.bytes;
       const message = this.#nextMessage();
       if ('paths' in message) throw new Error('messages come in the order of their operations');
-      this.#learn(message);
+      this.#handleMessage(message);
     }
   }
 }

@@ -35,10 +35,10 @@ export class FailpointError extends Error {
   readonly code = 'failpoint';
 }
 
-type Action = 'off' | 'panic' | 'print' | 'sleep' | 'return';
+type FailpointAction = 'off' | 'panic' | 'print' | 'sleep' | 'return';
 
-interface Term {
-  readonly action: Action;
+interface FailpointTerm {
+  readonly action: FailpointAction;
   /** Undefined when the term has no value. */
   readonly value: string | undefined;
   /** The remaining count of `N*`; Infinity if the term has no count. */
@@ -47,25 +47,25 @@ interface Term {
   readonly percent: number;
 }
 
-interface Point {
+interface FailpointState {
   readonly text: string;
-  readonly terms: readonly Term[];
+  readonly terms: readonly FailpointTerm[];
   count: number;
 }
 
 const termPattern = /^(?:(\d+)\*)?(?:(\d+(?:\.\d+)?)%)?(?:(\d+)\*)?(off|panic|print|sleep|return)(?:\((.*)\))?$/s;
 
 /** @throws FailpointError */
-export function parseTerms(text: string): Term[] {
+export function parseFailpointTerms(text: string): FailpointTerm[] {
   return splitOutsideQuotes(text, '->').map((part) => {
     const m = termPattern.exec(part.trim());
     if (m === null) throw new FailpointError(`failpoint: could not parse terms "${text}"`);
     const [, times, percent, timesAfter, action, argument] = m;
     const n = times ?? timesAfter;
     const value = argument === undefined || argument === '' ? undefined : parseValue(argument);
-    if (action === 'sleep') sleepMs(value);
+    if (action === 'sleep') parseSleepMs(value);
     return {
-      action: action as Action,
+      action: action as FailpointAction,
       value,
       left: n === undefined ? Infinity : Number(n),
       percent: percent === undefined ? 100 : Number(percent),
@@ -113,7 +113,7 @@ function parseValue(text: string): string {
 }
 
 /** A number is in milliseconds, a text is a duration in Go's format. @throws FailpointError */
-function sleepMs(value: string | undefined): number {
+function parseSleepMs(value: string | undefined): number {
   if (value === undefined) throw new FailpointError('failpoint: sleep needs a time');
   if (/^\d+$/.test(value)) return Number(value);
   const ms = parseDuration(value);
@@ -123,12 +123,12 @@ function sleepMs(value: string | undefined): number {
 
 export class Failpoints implements FailpointController {
   readonly #names: ReadonlySet<string>;
-  readonly #points = new Map<string, Point>();
+  readonly #points = new Map<string, FailpointState>();
   readonly #panic: (text: string) => never;
 
   constructor(options: { readonly names?: readonly string[]; readonly panic?: (text: string) => never } = {}) {
     this.#names = new Set(options.names ?? failpointNames);
-    this.#panic = options.panic ?? endProcess;
+    this.#panic = options.panic ?? exitWithPanic;
   }
 
   get names(): string[] {
@@ -138,7 +138,7 @@ export class Failpoints implements FailpointController {
   /** @throws FailpointError for an unknown name or invalid terms */
   enable(name: string, terms: string): void {
     if (!this.#names.has(name)) throw new FailpointError(`failpoint: "${name}" does not exist`);
-    this.#points.set(name, { text: terms, terms: parseTerms(terms), count: 0 });
+    this.#points.set(name, { text: terms, terms: parseFailpointTerms(terms), count: 0 });
   }
 
   /** Returns false when the point was not enabled. */
@@ -154,18 +154,18 @@ export class Failpoints implements FailpointController {
 
   hit(name: string): string | undefined {
     const term = this.#run(name);
-    if (term?.action === 'sleep') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, sleepMs(term.value));
+    if (term?.action === 'sleep') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, parseSleepMs(term.value));
     return term?.action === 'return' ? (term.value ?? '') : undefined;
   }
 
   pass(name: string, next: (value: string | undefined) => void): void {
     const term = this.#run(name);
-    if (term?.action === 'sleep') setTimeout(() => next(undefined), sleepMs(term.value));
+    if (term?.action === 'sleep') setTimeout(() => next(undefined), parseSleepMs(term.value));
     else next(term?.action === 'return' ? (term.value ?? '') : undefined);
   }
 
   /** Chooses the term that applies, and carries out its action unless that has to wait. */
-  #run(name: string): Term | undefined {
+  #run(name: string): FailpointTerm | undefined {
     const point = this.#points.get(name);
     if (point === undefined) return undefined;
     point.count++;
@@ -179,7 +179,7 @@ export class Failpoints implements FailpointController {
 }
 
 /** Ends the process like a Go panic: a line on stderr and exit code 2, without closing anything. */
-function endProcess(text: string): never {
+function exitWithPanic(text: string): never {
   writeSync(2, `panic: ${text}\n`);
   process.removeAllListeners('exit');
   process.exit(2);
@@ -189,18 +189,18 @@ function endProcess(text: string): never {
 const bodyBytesMax = 64 * 1024;
 
 /** Implements gofail's HTTP protocol. */
-export function failpointServer(points: Failpoints): Server {
+export function createFailpointServer(points: Failpoints): Server {
   return createServer((request, response) => {
     let body = '';
     request.setEncoding('utf8').on('data', (d: string) => {
       body += d;
       if (body.length > bodyBytesMax) request.destroy();
     });
-    request.on('end', () => answer(points, request, response, body));
+    request.on('end', () => handleFailpointRequest(points, request, response, body));
   });
 }
 
-function answer(points: Failpoints, request: IncomingMessage, response: ServerResponse, body: string): void {
+function handleFailpointRequest(points: Failpoints, request: IncomingMessage, response: ServerResponse, body: string): void {
   const reply = (status: number, text: string): void => {
     response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' });
     response.end(text);
@@ -251,7 +251,7 @@ const loopbackHosts: readonly string[] = ['127.0.0.1', 'localhost', '::1'];
  * process.
  * @throws FailpointError
  */
-export function loopbackAddress(text: string): { readonly host: string; readonly port: number } {
+export function parseLoopbackAddress(text: string): { readonly host: string; readonly port: number } {
   const m = /^\[?(.*?)\]?:(\d+)$/.exec(text);
   const [, host = '', port = ''] = m ?? [];
   if (!loopbackHosts.includes(host)) throw new FailpointError(`failpoint: "${text}" is not a loopback address`);
@@ -271,8 +271,8 @@ export async function failpointsFromEnv(env: NodeJS.ProcessEnv): Promise<Failpoi
   }
   const address = env['GOFAIL_HTTP'];
   if (address !== undefined && address !== '') {
-    const server = failpointServer(points);
-    const at = loopbackAddress(address);
+    const server = createFailpointServer(points);
+    const at = parseLoopbackAddress(address);
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       server.listen(at, resolve);

@@ -3,17 +3,17 @@
  * uses for WAL segments. Each belongs to one `open` of the file, so a second member is refused even
  * in the same process. The kernel releases them when the process ends in any way.
  */
-import { embeddedText } from './single-file.ts';
+import { readEmbeddedAsset } from './single-file.ts';
 
 /** Takes an exclusive lock on the whole file; returns false when another holder has it. */
 type TryLock = (fd: number) => boolean;
 /** Loaded with the first lock: the control tool never needs native code. */
 let loaded: TryLock | undefined;
 
-export function tryLock(fd: number): boolean {
-  const deno = ffiOfDeno();
-  if (deno !== undefined) loaded ??= fromSystem(deno);
-  loaded ??= embeddedText('workers/disk.cjs') === undefined ? fromPackage() : fromSystem();
+export function tryLockFile(fd: number): boolean {
+  const deno = loadDenoFfi();
+  if (deno !== undefined) loaded ??= createFfiFileLock(deno);
+  loaded ??= readEmbeddedAsset('workers/disk.cjs') === undefined ? loadNativeFileLock() : createFfiFileLock();
   return loaded(fd);
 }
 
@@ -39,7 +39,7 @@ function requirePackage(path: string): unknown {
  * fs-native-extensions searches for its binary with five modules and in about forty places. Loading
  * it from the usual place saves 12 ms at each start.
  */
-function fromPackage(): TryLock {
+function loadNativeFileLock(): TryLock {
   try {
     const file = `fs-native-extensions/prebuilds/${process.platform}-${process.arch}/fs-native-extensions.node`;
     const native = requirePackage(file) as { tryLock(fd: number, offset: number, length: number, exclusive: boolean): void };
@@ -71,7 +71,7 @@ const free = 2;
 const attempts = 3;
 
 /** The parts of Node's foreign function interface that are used here. */
-export interface Ffi {
+export interface FcntlFfi {
   dlopen(
     path: string | null,
     functions: { fcntl: { return: string; arguments: readonly string[] } },
@@ -82,7 +82,7 @@ export interface Ffi {
  * Makes the same system call without a native package, which would need a file of its own. The
  * single executable has Node's foreign function interface instead.
  */
-export function fromSystem(ffi = process.getBuiltinModule('node:ffi') as unknown as Ffi): TryLock {
+export function createFfiFileLock(ffi = process.getBuiltinModule('node:ffi') as unknown as FcntlFfi): TryLock {
   const { fcntl } = ffi.dlopen(null, { fcntl: { return: 'int32', arguments: ['int32', 'int32', 'buffer'] } }).functions;
   const wanted = (): Uint8Array => Uint8Array.of(write, ...new Uint8Array(flockBytes - 1));
   return (fd) => {
@@ -100,14 +100,14 @@ interface DenoFfi {
   dlopen(
     path: string,
     functions: { fcntl: { result: string; parameters: readonly string[] } },
-  ): { symbols: ReturnType<Ffi['dlopen']>['functions'] };
+  ): { symbols: ReturnType<FcntlFfi['dlopen']>['functions'] };
 }
 
 /**
  * Deno crashes when it loads the native package, which needs more of libuv than Deno has. Use
  * Deno's foreign function interface in the form of Node's.
  */
-function ffiOfDeno(): Ffi | undefined {
+function loadDenoFfi(): FcntlFfi | undefined {
   const { Deno: deno } = globalThis as { readonly Deno?: DenoFfi };
   if (deno === undefined) return undefined;
   const fcntl = { result: 'i32', parameters: ['i32', 'i32', 'buffer'] };

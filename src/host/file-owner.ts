@@ -24,7 +24,7 @@ export class FileOwner {
     try {
       // Never give away a file that existed: it may be a link to somebody else's.
       const fd = fs.openSync(path, flags | O_EXCL, mode);
-      this.#give(fd, dirname(path));
+      this.#chown(fd, dirname(path));
       return fd;
     } catch (error) {
       if ((flags & O_EXCL) !== 0 || (error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
@@ -33,17 +33,17 @@ export class FileOwner {
   }
 
   /** For new directories: `path`, and its parents up to `first`. */
-  giveDirectories(first: string, path: string): void {
+  chownDirectories(first: string, path: string): void {
     if (!isRoot()) return;
     const names = relative(first, path).split(sep);
     for (const [i] of ['', ...names].entries()) {
       const fd = fs.openSync(join(first, ...names.slice(0, i)), O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
-      this.#give(fd, dirname(first));
+      this.#chown(fd, dirname(first));
       fs.closeSync(fd);
     }
   }
 
-  #give(fd: number, parent: string): void {
+  #chown(fd: number, parent: string): void {
     try {
       const { uid, gid } = fs.statSync(this.#like, { throwIfNoEntry: false }) ?? fs.statSync(parent);
       if (uid !== 0) fs.fchownSync(fd, uid, gid);

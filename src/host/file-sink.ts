@@ -6,17 +6,17 @@
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readSync, statSync, write, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Sink } from './log.ts';
-import { lossLine, toldBy } from './log-loss.ts';
-import type { RotatedFile } from './rotated-file.ts';
+import type { LogSink } from './log.ts';
+import { formatDroppedLinesNotice, parseDroppedLineCount } from './log-loss.ts';
+import type { RotatingLogFile } from './rotated-file.ts';
 
 /** Maximum number of lines per write to a rotating file. */
-const linesAtOnce = 10_000;
+const linesPerWriteMax = 10_000;
 /** How long `flush` waits for a pending write when the process ends, ms. */
 const flushMs = 500;
 const lineEnd = 0x0a;
 
-export interface LossObserver {
+export interface LogLossObserver {
   /** Called for the first dropped line since the last successful write. */
   began(why: string): void;
   /** Called when the file can be written again, with the number of missing lines. */
@@ -25,25 +25,25 @@ export interface LossObserver {
   deleted(): void;
 }
 
-export interface FileSinkOptions {
+export interface FileLogSinkOptions {
   /**
    * The path of a file that this sink has opened and will close; undefined for a standard stream.
    */
   readonly path?: string | undefined;
-  readonly rotated?: RotatedFile | undefined;
+  readonly rotated?: RotatingLogFile | undefined;
   /** Maximum number of bytes that wait for the disk. */
   readonly heldBytesMax: number;
-  readonly losses?: LossObserver | undefined;
+  readonly losses?: LogLossObserver | undefined;
 }
 
-export class FileSink implements Sink {
+export class FileLogSink implements LogSink {
   #fd: number;
-  readonly #options: FileSinkOptions;
+  readonly #options: FileLogSinkOptions;
   #lines: string[] = [];
   #heldBytes = 0;
   /** Number of dropped lines that the file does not mention yet, and the reason. */
   #dropped = 0;
-  #why = '';
+  #dropReason = '';
   /** Number of lines dropped since the last successful write. */
   #missing = 0;
   /** The missing part of the file's last line. */
@@ -53,7 +53,7 @@ export class FileSink implements Sink {
   #sizeAfter = 0;
   #closed = false;
 
-  constructor(fd: number, options: FileSinkOptions) {
+  constructor(fd: number, options: FileLogSinkOptions) {
     this.#fd = fd;
     this.#options = options;
     // The file ends within a line: its last process was killed, or the disk was full.
@@ -66,7 +66,7 @@ export class FileSink implements Sink {
       this.#drop(1, 'the file is too slow');
       return;
     }
-    if (this.#lines.length === 0) this.#tellLoss();
+    if (this.#lines.length === 0) this.#reportLoss();
     this.#hold(line);
     if (!this.#writing) this.#pump();
   }
@@ -80,20 +80,20 @@ export class FileSink implements Sink {
     if (this.#missing === 0) this.#options.losses?.began(why);
     this.#missing += count;
     this.#dropped += count;
-    this.#why = why;
+    this.#dropReason = why;
   }
 
-  #tellLoss(): void {
+  #reportLoss(): void {
     if (this.#dropped === 0) return;
-    this.#hold(lossLine(this.#why, this.#dropped));
+    this.#hold(formatDroppedLinesNotice(this.#dropReason, this.#dropped));
     this.#dropped = 0;
   }
 
   #pump(): void {
     if (this.#lines.length === 0) return;
-    const gone = this.#renew();
+    const gone = this.#reopenIfDeleted();
     if (gone !== undefined) {
-      this.#lose(Buffer.alloc(0), false, gone);
+      this.#handleWriteFailure(Buffer.alloc(0), false, gone);
       return;
     }
     const rest = this.#rest;
@@ -102,7 +102,7 @@ export class FileSink implements Sink {
       this.#send(rest, true);
       return;
     }
-    this.#tellLoss();
+    this.#reportLoss();
     this.#send(this.#options.rotated === undefined ? this.#takeAll() : this.#takeForFile(this.#options.rotated), false);
   }
 
@@ -110,7 +110,7 @@ export class FileSink implements Sink {
    * Begins a new file if somebody has deleted this one: what is written to it would be lost with it.
    * Returns the reason if that fails. A file that was moved is continued.
    */
-  #renew(): string | undefined {
+  #reopenIfDeleted(): string | undefined {
     const { path, losses } = this.#options;
     if (path === undefined || !isDeleted(this.#fd, path)) return undefined;
     try {
@@ -134,7 +134,7 @@ export class FileSink implements Sink {
   }
 
   /** Takes as many lines as fit in the file, and replaces a full file first. */
-  #takeForFile(rotated: RotatedFile): Buffer {
+  #takeForFile(rotated: RotatingLogFile): Buffer {
     let room = rotated.bytesMax - fstatSync(this.#fd).size;
     if (Buffer.byteLength(this.#lines[0] ?? '') > room && room < rotated.bytesMax) {
       const next = rotated.replace();
@@ -146,7 +146,7 @@ export class FileSink implements Sink {
     }
     let count = 0;
     do room -= Buffer.byteLength(this.#lines[count++] ?? '');
-    while (count < this.#lines.length && count < linesAtOnce && Buffer.byteLength(this.#lines[count] ?? '') <= room);
+    while (count < this.#lines.length && count < linesPerWriteMax && Buffer.byteLength(this.#lines[count] ?? '') <= room);
     const taken = this.#lines.splice(0, count).join('');
     this.#heldBytes -= taken.length;
     return Buffer.from(taken, 'utf8');
@@ -166,7 +166,7 @@ export class FileSink implements Sink {
         return;
       }
       this.#writing = false;
-      if (error !== null) this.#lose(bytes.subarray(at), at === 0 ? isRest : bytes[at - 1] !== lineEnd, error.message);
+      if (error !== null) this.#handleWriteFailure(bytes.subarray(at), at === 0 ? isRest : bytes[at - 1] !== lineEnd, error.message);
       else if (!isRest) this.#took();
       if (this.#closed) this.#leave();
       else this.#pump();
@@ -177,14 +177,14 @@ export class FileSink implements Sink {
    * Handles a failed write, from `bytes` on. The member must continue, so these lines and all
    * waiting ones are dropped.
    */
-  #lose(bytes: Buffer, withinLine: boolean, why: string): void {
+  #handleWriteFailure(bytes: Buffer, withinLine: boolean, why: string): void {
     const cut = withinLine ? bytes.indexOf(lineEnd) + 1 : 0;
     // Copied, so that the rest of the batch can be freed.
     if (withinLine) this.#rest = Buffer.from(bytes.subarray(0, cut));
     const lost = [...bytes.subarray(cut).toString('utf8').split('\n').slice(0, -1), ...this.#lines];
     this.#lines = [];
     this.#heldBytes = 0;
-    const told = lost.map(toldBy).filter((count) => count > 0);
+    const told = lost.map(parseDroppedLineCount).filter((count) => count > 0);
     if (lost.length > told.length) this.#drop(lost.length - told.length, why);
     // These lines were counted before, but the file still does not mention them.
     for (const count of told) this.#dropped += count;
@@ -200,9 +200,9 @@ export class FileSink implements Sink {
     if (this.#closed) return;
     // The pending write continues in its own thread while this one waits, for a limited time.
     const end = Date.now() + flushMs;
-    while (this.#writing && fstatSync(this.#fd).size < this.#sizeAfter && Date.now() < end) pause(1);
-    this.#tellLoss();
-    if (this.#lines.length === 0 || this.#renew() !== undefined) return;
+    while (this.#writing && fstatSync(this.#fd).size < this.#sizeAfter && Date.now() < end) sleepBlocking(1);
+    this.#reportLoss();
+    if (this.#lines.length === 0 || this.#reopenIfDeleted() !== undefined) return;
     const bytes = Buffer.concat([this.#rest ?? Buffer.alloc(0), this.#takeAll()]);
     this.#rest = undefined;
     try {
@@ -253,6 +253,6 @@ function endsWithinLine(path: string): boolean {
 }
 
 /** Blocks this thread; only for the end of the process. */
-export function pause(ms: number): void {
+export function sleepBlocking(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

@@ -16,18 +16,18 @@ const heapGrowthPercent = 60;
  * up to 50 MB, but most calls of a busy member end within 8 MB, and memory that fits in the
  * processor's cache is faster.
  */
-const youngBytesEnough = 6 * 2 ** 20;
+const youngGenerationBytesMax = 6 * 2 ** 20;
 
 /**
  * Call this once the member serves. During the start, the heap grows with the data that is read
  * (leases), and collections would only take time. Also, V8's precompiled code is valid only with
  * the flags it was compiled with.
  */
-export function keepHeapSmall(): void {
+export function limitHeapGrowth(): void {
   setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);
   // The young generation grows only during collections, and shrinks when the member is idle.
   new PerformanceObserver(() => {
-    setFlagsFromString(`--semi-space-growth-factor=${thisProcess.youngBytes() < youngBytesEnough ? 2 : 1}`);
+    setFlagsFromString(`--semi-space-growth-factor=${realHeapControl.youngBytes() < youngGenerationBytesMax ? 2 : 1}`);
   }).observe({ entryTypes: ['gc'] });
 }
 
@@ -36,27 +36,27 @@ export function keepHeapSmall(): void {
  * its whole heap every eight seconds, which would be a fourth of a backup's CPU time. Without
  * incremental marking, V8 collects the heap only when it has grown.
  */
-export function collectWhenGrown(): void {
+export function collectGarbageOnGrowthOnly(): void {
   setFlagsFromString('--no-incremental-marking');
 }
 
 /** Interval of checks whether the member is idle, ms. */
-const lookMs = 5_000;
+const idleCheckIntervalMs = 5_000;
 /**
  * Use of one processor below which a member counts as idle. Ticks and heartbeats take a tenth of
  * this.
  */
-const idleShare = 0.03;
+const idleCpuFraction = 0.03;
 /** Number of consecutive idle checks before memory is freed. */
-const idleLooks = 4;
+const idleChecksMin = 4;
 /**
  * Memory is collected only when at least this much can be freed, in caches and in the young
  * generation. The young generation grows from 1 MiB to 32 MiB (8 MiB in the single executable).
  */
 const collectedBytesMin = 4 * 2 ** 20;
 
-/** The parts of the process that `collectWhenIdle` uses. */
-export interface HeapProcess {
+/** The parts of the process that `collectGarbageWhenIdle` uses. */
+export interface HeapControl {
   /** CPU time used so far, ms. */
   cpuMs(): number;
   youngBytes(): number;
@@ -72,15 +72,15 @@ export interface HeapProcess {
  * and the C library to the system. V8 would do its part with a full collection, but an idle member
  * allocates too little to ever trigger one. This takes about 20 ms.
  */
-export function collectWhenIdle(clock: Clock, heap: HeapProcess): Timer {
+export function collectGarbageWhenIdle(clock: Clock, heap: HeapControl): Timer {
   let before = heap.cpuMs();
   let idle = 0;
-  return clock.every(lookMs, () => {
+  return clock.every(idleCheckIntervalMs, () => {
     const now = heap.cpuMs();
-    idle = now - before < lookMs * idleShare ? idle + 1 : 0;
+    idle = now - before < idleCheckIntervalMs * idleCpuFraction ? idle + 1 : 0;
     before = now;
     if (idle === 0) heap.trim();
-    if (idle !== idleLooks) return;
+    if (idle !== idleChecksMin) return;
     void heap.release().then((bytes) => {
       if (heap.youngBytes() + bytes >= collectedBytesMin) heap.collect();
       heap.trim();
@@ -88,7 +88,7 @@ export function collectWhenIdle(clock: Clock, heap: HeapProcess): Timer {
   });
 }
 
-export const thisProcess: Omit<HeapProcess, 'release' | 'trim'> = {
+export const realHeapControl: Omit<HeapControl, 'release' | 'trim'> = {
   cpuMs: () => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1000;

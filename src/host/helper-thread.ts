@@ -6,7 +6,7 @@
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
 /** What a helper needs. Whoever passes it on transfers the port. */
-export interface HelperSeat {
+export interface HelperThreadChannel {
   readonly port: MessagePort;
   /** Shared memory: the number of changes that the worker should look at, and 1 when the helper has ended. */
   readonly state: Int32Array;
@@ -16,8 +16,8 @@ export class HelperThread<Job, Answer> {
   readonly #port: MessagePort;
   readonly #state = new Int32Array(new SharedArrayBuffer(8));
 
-  /** @param start  starts a helper that calls `serveJobs` */
-  constructor(start: (seat: HelperSeat) => void) {
+  /** @param start  starts a helper that calls `serveHelperJobs` */
+  constructor(start: (seat: HelperThreadChannel) => void) {
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
     start({ port: port2, state: this.#state });
@@ -45,7 +45,7 @@ export class HelperThread<Job, Answer> {
 }
 
 /** In the helper: answers all jobs. An error ends it. */
-export function serveJobs<Job, Answer>({ port, state }: HelperSeat, answer: (job: Job) => Answer): void {
+export function serveHelperJobs<Job, Answer>({ port, state }: HelperThreadChannel, answer: (job: Job) => Answer): void {
   port.on('message', (job: Job) => {
     port.postMessage(answer(job));
     wake(state);
@@ -53,7 +53,7 @@ export function serveJobs<Job, Answer>({ port, state }: HelperSeat, answer: (job
 }
 
 /** Tells the worker that its helper has ended. */
-export function helperEnded({ state }: Pick<HelperSeat, 'state'>): void {
+export function notifyHelperExited({ state }: Pick<HelperThreadChannel, 'state'>): void {
   Atomics.store(state, 1, 1);
   wake(state);
 }

@@ -3,7 +3,7 @@
 const pad = (n: number, width: number): string => String(n).padStart(width, '0');
 
 /** The time as `2006-01-02T15:04:05.000000Z`, or in the local zone with an offset like `+0200`. */
-export function timestamp(): string {
+export function formatLogTimestamp(): string {
   const now = performance.timeOrigin + performance.now();
   const wall = Date.now();
   // The monotonic clock provides the microseconds, unless the wall clock was adjusted since the
@@ -18,12 +18,12 @@ export function timestamp(): string {
   return `${local}${micros}${offset < 0 ? '-' : '+'}${pad(Math.floor(abs / 60), 2)}${pad(abs % 60, 2)}`;
 }
 
-const lossStart = 'dropped log lines: ';
+const droppedLinesPrefix = 'dropped log lines: ';
 
-export const lossLine = (why: string, dropped: number): string =>
-  `{"level":"warn","ts":"${timestamp()}","caller":"host/log.ts","msg":${JSON.stringify(lossStart + why)},"dropped":${dropped}}\n`;
+export const formatDroppedLinesNotice = (why: string, dropped: number): string =>
+  `{"level":"warn","ts":"${formatLogTimestamp()}","caller":"host/log.ts","msg":${JSON.stringify(droppedLinesPrefix + why)},"dropped":${dropped}}\n`;
 
 /** The number of missing lines that a line reports; 0 for any other line. */
-export function toldBy(line: string): number {
-  return line.includes(`"msg":"${lossStart}`) ? (JSON.parse(line) as { dropped: number }).dropped : 0;
+export function parseDroppedLineCount(line: string): number {
+  return line.includes(`"msg":"${droppedLinesPrefix}`) ? (JSON.parse(line) as { dropped: number }).dropped : 0;
 }

@@ -7,11 +7,11 @@
 import { closeSync, constants, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Log, LogFields, LogRotation } from '../base/log.ts';
-import { FileSink, type LossObserver, pause } from './file-sink.ts';
-import { lossLine, timestamp } from './log-loss.ts';
-import { RotatedFile } from './rotated-file.ts';
+import { FileLogSink, type LogLossObserver, sleepBlocking } from './file-sink.ts';
+import { formatDroppedLinesNotice, formatLogTimestamp } from './log-loss.ts';
+import { RotatingLogFile } from './rotated-file.ts';
 
-export { timestamp } from './log-loss.ts';
+export { formatLogTimestamp } from './log-loss.ts';
 
 export const logLevels = ['debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal'] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -29,19 +29,19 @@ const flushMs = 500;
 const sampleFirst = 100;
 const sampleEvery = 100;
 
-export interface Sink {
+export interface LogSink {
   write(line: string): void;
   /** Writes everything that is waiting, on this thread; for the end of the process. */
   flush(): void;
   close(): void;
 }
 
-export interface LogOptions {
+export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: 'json' | 'console';
   /** Timestamps without fractions of a second, in the console format. */
   readonly wholeSeconds?: boolean | undefined;
-  readonly sinks: readonly Sink[];
+  readonly sinks: readonly LogSink[];
 }
 
 export interface HostLog extends Log {
@@ -51,8 +51,8 @@ export interface HostLog extends Log {
   close(): void;
 }
 
-export function createLog(options: LogOptions): HostLog {
-  return new ZapLog(options, { level: options.level, sampler: new Sampler() }, undefined);
+export function createLog(options: LoggerOptions): HostLog {
+  return new ZapLog(options, { level: options.level, sampler: new LogSampler() }, undefined);
 }
 
 /**
@@ -60,48 +60,48 @@ export function createLog(options: LogOptions): HostLog {
  * full.
  * @throws the file system's error.
  */
-export function openSink(output: string, rotation?: LogRotation, heldBytesMax = backlogBytesMax, losses?: LossObserver): Sink {
+export function openLogSink(output: string, rotation?: LogRotation, heldBytesMax = backlogBytesMax, losses?: LogLossObserver): LogSink {
   if (output === 'default' || output === 'stderr') return openStream(2);
   if (output === 'stdout') return openStream(1);
   // Create the folder only for rotating files, as etcd does.
   if (rotation !== undefined) mkdirSync(dirname(output), { recursive: true, mode: 0o700 });
   const fd = openSync(output, 'a', 0o600);
-  const rotated = rotation === undefined ? undefined : new RotatedFile(output, rotation);
-  return new FileSink(fd, { path: output, rotated, heldBytesMax, losses });
+  const rotated = rotation === undefined ? undefined : new RotatingLogFile(output, rotation);
+  return new FileLogSink(fd, { path: output, rotated, heldBytesMax, losses });
 }
 
-function openStream(fd: 1 | 2): Sink {
+function openStream(fd: 1 | 2): LogSink {
   let stat;
   try {
     stat = fstatSync(fd);
   } catch {
-    return new NullSink();
+    return new NullLogSink();
   }
-  if (stat.isFile()) return new FileSink(fd, { heldBytesMax: backlogBytesMax });
-  if (stat.isSocket()) return new SocketSink(fd === 1 ? process.stdout : process.stderr);
+  if (stat.isFile()) return new FileLogSink(fd, { heldBytesMax: backlogBytesMax });
+  if (stat.isSocket()) return new SocketLogSink(fd === 1 ? process.stdout : process.stderr);
   try {
     // Open the pipe or terminal again: the new descriptor can be non-blocking without affecting
     // other processes that share the old one.
-    return new PipeSink(openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY), true);
+    return new PipeLogSink(openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY), true);
   } catch {
-    return new PipeSink(fd, false);
+    return new PipeLogSink(fd, false);
   }
 }
 
-class NullSink implements Sink {
+class NullLogSink implements LogSink {
   write(): void {}
   flush(): void {}
   close(): void {}
 }
 
-export class PipeSink implements Sink {
+export class PipeLogSink implements LogSink {
   readonly #fd: number;
   readonly #owned: boolean;
   #backlog: Buffer[] = [];
   #backlogBytes = 0;
   #dropped = 0;
   #timer: NodeJS.Timeout | undefined;
-  #gone = false;
+  #isBroken = false;
 
   constructor(fd: number, owned: boolean) {
     this.#fd = fd;
@@ -109,7 +109,7 @@ export class PipeSink implements Sink {
   }
 
   write(line: string): void {
-    if (this.#gone) return;
+    if (this.#isBroken) return;
     const bytes = Buffer.from(line, 'utf8');
     if (this.#backlog.length === 0) {
       const n = this.#try(bytes);
@@ -147,7 +147,7 @@ export class PipeSink implements Sink {
       this.#backlog.shift();
     }
     if (this.#dropped > 0) {
-      const line = lossLine('nobody read them', this.#dropped);
+      const line = formatDroppedLinesNotice('nobody read them', this.#dropped);
       this.#dropped = 0;
       this.write(line);
     }
@@ -163,7 +163,7 @@ export class PipeSink implements Sink {
         const code = (error as NodeJS.ErrnoException).code;
         if (code === 'EAGAIN') return at;
         // EPIPE or EIO: the reader has ended. The member continues.
-        this.#gone = true;
+        this.#isBroken = true;
         this.#backlog = [];
         this.#backlogBytes = 0;
         return bytes.length;
@@ -176,25 +176,25 @@ export class PipeSink implements Sink {
     const end = Date.now() + flushMs;
     while (this.#backlog.length > 0 && Date.now() < end) {
       this.#drain();
-      if (this.#backlog.length > 0) pause(5);
+      if (this.#backlog.length > 0) sleepBlocking(5);
     }
   }
 
   close(): void {
     clearTimeout(this.#timer);
     if (this.#owned) closeSync(this.#fd);
-    this.#gone = true;
+    this.#isBroken = true;
   }
 }
 
 /** A process must not end because its log's reader did. */
-const outliveReader = (): void => undefined;
+const ignoreBrokenPipe = (): void => undefined;
 
 /**
  * Writes to a socket through the process's own stream, since a second handle for it is not
  * possible. Unread output is queued, up to the limit.
  */
-export class SocketSink implements Sink {
+export class SocketLogSink implements LogSink {
   readonly #stream: NodeJS.WriteStream;
   #dropped = 0;
 
@@ -204,7 +204,7 @@ export class SocketSink implements Sink {
     // queueing.
     (this.#stream as unknown as { _handle?: { setBlocking?(on: boolean): void } })._handle?.setBlocking?.(false);
     // All sinks of a stream share one listener, which stays with the stream.
-    if (!this.#stream.listeners('error').includes(outliveReader)) this.#stream.on('error', outliveReader);
+    if (!this.#stream.listeners('error').includes(ignoreBrokenPipe)) this.#stream.on('error', ignoreBrokenPipe);
   }
 
   write(line: string): void {
@@ -213,7 +213,7 @@ export class SocketSink implements Sink {
       return;
     }
     if (this.#dropped > 0) {
-      this.#stream.write(lossLine('nobody read them', this.#dropped));
+      this.#stream.write(formatDroppedLinesNotice('nobody read them', this.#dropped));
       this.#dropped = 0;
     }
     this.#stream.write(line);
@@ -224,7 +224,7 @@ export class SocketSink implements Sink {
 }
 
 /** Counts equal messages per second, so that one frequent message cannot displace all others. */
-class Sampler {
+class LogSampler {
   #second = 0;
   readonly #counts = new Map<string, number>();
 
@@ -251,17 +251,17 @@ class Sampler {
 }
 
 /** The common state of a log and all logs derived from it. */
-interface Shared {
+interface SharedLogState {
   level: LogLevel;
-  readonly sampler: Sampler;
+  readonly sampler: LogSampler;
 }
 
 class ZapLog implements HostLog {
-  readonly #options: LogOptions;
-  readonly #shared: Shared;
+  readonly #options: LoggerOptions;
+  readonly #shared: SharedLogState;
   readonly #name: string | undefined;
 
-  constructor(options: LogOptions, shared: Shared, name: string | undefined) {
+  constructor(options: LoggerOptions, shared: SharedLogState, name: string | undefined) {
     this.#options = options;
     this.#shared = shared;
     this.#name = name;
@@ -312,7 +312,7 @@ class ZapLog implements HostLog {
     const hasStack = rank >= 3;
     const frames = callFrames(hasStack ? 14 : 4);
     const stack = hasStack ? frames.join('\n') : undefined;
-    const caller = callerOf(frames[0]);
+    const caller = parseCaller(frames[0]);
     const line =
       this.#options.format === 'json'
         ? this.#json(level, caller, message, fields, stack)
@@ -322,17 +322,17 @@ class ZapLog implements HostLog {
 
   #json(level: LogLevel, caller: string, message: string, fields: LogFields | undefined, stack: string | undefined): string {
     const logger = this.#name === undefined ? '' : `"logger":${JSON.stringify(this.#name)},`;
-    let line = `{"level":"${level}","ts":"${timestamp()}",${logger}"caller":${JSON.stringify(caller)},"msg":${JSON.stringify(message)}`;
-    for (const [key, value] of Object.entries(fields ?? {})) line += `,${JSON.stringify(key)}:${fieldText(value)}`;
+    let line = `{"level":"${level}","ts":"${formatLogTimestamp()}",${logger}"caller":${JSON.stringify(caller)},"msg":${JSON.stringify(message)}`;
+    for (const [key, value] of Object.entries(fields ?? {})) line += `,${JSON.stringify(key)}:${formatLogField(value)}`;
     if (stack !== undefined) line += `,"stacktrace":${JSON.stringify(stack)}`;
     return `${line}}\n`;
   }
 
   #console(level: LogLevel, caller: string, message: string, fields: LogFields | undefined, stack: string | undefined): string {
-    const time = this.#options.wholeSeconds === true ? timestamp().replace(/\.\d+(?:Z|([+-]\d\d)(\d\d))$/, wholeSeconds) : timestamp();
+    const time = this.#options.wholeSeconds === true ? formatLogTimestamp().replace(/\.\d+(?:Z|([+-]\d\d)(\d\d))$/, wholeSeconds) : formatLogTimestamp();
     const parts = [time, level, ...(this.#name === undefined ? [] : [this.#name]), caller, message];
     const entries = Object.entries(fields ?? {});
-    if (entries.length > 0) parts.push(`{${entries.map(([k, v]) => `${JSON.stringify(k)}: ${fieldText(v)}`).join(', ')}}`);
+    if (entries.length > 0) parts.push(`{${entries.map(([k, v]) => `${JSON.stringify(k)}: ${formatLogField(v)}`).join(', ')}}`);
     return `${parts.join('\t')}\n${stack === undefined ? '' : `${stack}\n`}`;
   }
 }
@@ -343,7 +343,7 @@ function wholeSeconds(_all: string, hours: string | undefined, minutes: string |
 }
 
 /** Formats a bigint in hexadecimal, since all bigints are ids. */
-function fieldText(value: unknown): string {
+function formatLogField(value: unknown): string {
   switch (typeof value) {
     case 'bigint':
       return `"${value.toString(16)}"`;
@@ -352,7 +352,7 @@ function fieldText(value: unknown): string {
     case 'object':
       if (value instanceof Error) return JSON.stringify(value.message);
       if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('base64'));
-      if (value instanceof Map) return fieldText(Object.fromEntries(value));
+      if (value instanceof Map) return formatLogField(Object.fromEntries(value));
       return JSON.stringify(value, (_, v: unknown) => (typeof v === 'bigint' ? v.toString(16) : v));
     default:
       return JSON.stringify(value) ?? 'null';
@@ -372,7 +372,7 @@ function callFrames(most: number): string[] {
 }
 
 /** The `dir/file:line` of a stack frame. */
-function callerOf(frame: string | undefined): string {
+function parseCaller(frame: string | undefined): string {
   const m = /([^/\\(\s]+[/\\][^/\\]+?):(\d+):\d+\)?$/.exec(frame ?? '');
   return m === null ? 'tsetcd/main:0' : `${m[1]}:${m[2]}`;
 }

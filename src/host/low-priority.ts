@@ -1,7 +1,7 @@
 import { setPriority } from 'node:os';
 
 /** Lowers the priority of the calling thread. Only Linux can; elsewhere it would be the whole process. */
-export function lowerPriority(niceness: number): void {
+export function lowerThreadPriority(niceness: number): void {
   if (process.platform !== 'linux') return;
   try {
     setPriority(0, niceness);

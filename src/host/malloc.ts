@@ -3,15 +3,15 @@
  * for later. The single executable can change this itself, since it has Node's foreign function
  * interface. For other installations, the service unit sets it in the environment.
  */
-import { embeddedText } from './single-file.ts';
+import { readEmbeddedAsset } from './single-file.ts';
 
 /** Parameters for glibc's `mallopt`. */
-const parameter = { trimThreshold: -1, mmapThreshold: -3 } as const;
+const malloptParameter = { trimThreshold: -1, mmapThreshold: -3 } as const;
 /**
  * Free memory above this size at the end of a pool is returned to the system. Blocks of at least
  * this size are allocated separately, and returned when they are freed.
  */
-const keptBytesMax = 128 * 1024;
+const trimThresholdBytes = 128 * 1024;
 
 /** The parts of Node's foreign function interface that are used here. */
 export interface MallocFfi {
@@ -26,17 +26,17 @@ export interface MallocFfi {
  * @returns a function that returns all currently free memory to the system, which takes about a
  * millisecond
  */
-export function keepMallocSmall(ffi: MallocFfi | undefined = ffiOfExecutable()): () => void {
+export function limitMallocRetention(ffi: MallocFfi | undefined = loadExecutableFfi()): () => void {
   if (ffi === undefined) return () => {};
   const { mallopt, malloc_trim } = ffi.dlopen(null, {
     mallopt: { return: 'int32', arguments: ['int32', 'int32'] },
     malloc_trim: { return: 'int32', arguments: ['uint64'] },
   }).functions;
-  mallopt(parameter.trimThreshold, keptBytesMax);
-  mallopt(parameter.mmapThreshold, keptBytesMax);
+  mallopt(malloptParameter.trimThreshold, trimThresholdBytes);
+  mallopt(malloptParameter.mmapThreshold, trimThresholdBytes);
   return () => void malloc_trim(0n);
 }
 
-function ffiOfExecutable(): MallocFfi | undefined {
-  return embeddedText('workers/disk.cjs') === undefined ? undefined : (process.getBuiltinModule('node:ffi') as unknown as MallocFfi);
+function loadExecutableFfi(): MallocFfi | undefined {
+  return readEmbeddedAsset('workers/disk.cjs') === undefined ? undefined : (process.getBuiltinModule('node:ffi') as unknown as MallocFfi);
 }

@@ -4,7 +4,7 @@
  * whole fleet can log in for the price of one.
  */
 import type { Worker } from 'node:worker_threads';
-import { startWorker } from './start-worker.ts';
+import { startWorkerThread } from './start-worker.ts';
 
 /**
  * Maximum number of jobs in the queue and the worker; further ones are refused. With 60 ms for
@@ -12,25 +12,25 @@ import { startWorker } from './start-worker.ts';
  */
 export const passwordQueueMax = 64;
 
-export type PasswordFailure = 'busy' | 'too-long' | 'stopped';
+export type PasswordJobFailure = 'busy' | 'too-long' | 'stopped';
 
 export type PasswordJob =
   | { readonly id: number; readonly kind: 'hash'; readonly password: string; readonly cost: number }
   | { readonly id: number; readonly kind: 'compare'; readonly password: string; readonly hash: string };
 
-export interface PasswordAnswer {
+export interface PasswordJobResult {
   readonly id: number;
-  readonly failure: PasswordFailure | undefined;
+  readonly failure: PasswordJobFailure | undefined;
   readonly hash: string;
   readonly matches: boolean;
 }
 
-type Done = (answer: PasswordAnswer) => void;
+type Done = (answer: PasswordJobResult) => void;
 
 /** Implements the PasswordHasher of the auth code. */
 export class PasswordWorker {
   readonly #waiting = new Map<number, Done>();
-  readonly #comparing = new Map<string, ((failure: PasswordFailure | undefined, matches: boolean) => void)[]>();
+  readonly #comparing = new Map<string, ((failure: PasswordJobFailure | undefined, matches: boolean) => void)[]>();
   readonly #queueMax: number;
   #worker: Worker | undefined;
   #nextId = 1;
@@ -42,13 +42,13 @@ export class PasswordWorker {
     this.#queueMax = options.queueMax ?? passwordQueueMax;
   }
 
-  hash(password: string, cost: number, done: (failure: PasswordFailure | undefined, hash: string) => void): void {
+  hash(password: string, cost: number, done: (failure: PasswordJobFailure | undefined, hash: string) => void): void {
     this.#submit({ id: this.#nextId++, kind: 'hash', password, cost }, (a) => {
       done(a.failure, a.hash);
     });
   }
 
-  compare(password: string, hash: string, done: (failure: PasswordFailure | undefined, matches: boolean) => void): void {
+  compare(password: string, hash: string, done: (failure: PasswordJobFailure | undefined, matches: boolean) => void): void {
     const pair = `${hash}\n${password}`;
     const same = this.#comparing.get(pair);
     if (same !== undefined) {
@@ -66,7 +66,7 @@ export class PasswordWorker {
   close(): void {
     this.#closed = true;
     void this.#worker?.terminate();
-    this.#lose();
+    this.#failPendingJobs();
   }
 
   #submit(job: PasswordJob, done: Done): void {
@@ -84,8 +84,8 @@ export class PasswordWorker {
   }
 
   #start(): Worker {
-    const worker = startWorker('bcrypt');
-    worker.on('message', (answer: PasswordAnswer) => {
+    const worker = startWorkerThread('bcrypt');
+    worker.on('message', (answer: PasswordJobResult) => {
       const done = this.#waiting.get(answer.id);
       this.#waiting.delete(answer.id);
       if (this.#waiting.size === 0) worker.unref();
@@ -94,15 +94,15 @@ export class PasswordWorker {
     });
     // When the worker dies, its jobs fail. The next job starts a new worker.
     worker.on('error', () => {
-      if (this.#worker === worker) this.#lose();
+      if (this.#worker === worker) this.#failPendingJobs();
     });
     worker.on('exit', () => {
-      if (this.#worker === worker) this.#lose();
+      if (this.#worker === worker) this.#failPendingJobs();
     });
     return worker;
   }
 
-  #lose(): void {
+  #failPendingJobs(): void {
     this.#worker = undefined;
     const lost = [...this.#waiting];
     this.#waiting.clear();

@@ -5,7 +5,7 @@ import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
  * that name rather than follow it.
  * @throws the system's error
  */
-export function placeFile(path: string, text: string, mode = 0o600): void {
+export function writeFileAtomically(path: string, text: string, mode = 0o600): void {
   const temporary = `${path}.${process.pid}.tmp`;
   try {
     // A process that had the same number may have left one.

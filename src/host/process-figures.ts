@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 /** Bytes per page; the same on all supported Linux systems. */
 const pageBytes = 4096;
 
-function statusField(field: number): number {
+function readStatmBytes(field: number): number {
   try {
     return Number(readFileSync('/proc/self/statm', 'latin1').split(' ')[field]) * pageBytes;
   } catch {
@@ -13,13 +13,13 @@ function statusField(field: number): number {
   }
 }
 
-export const processFigures = {
+export const processMetricReaders = {
   cpuSeconds(): number {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;
   },
-  residentBytes: (): number => statusField(1),
-  virtualBytes: (): number => statusField(0),
+  residentBytes: (): number => readStatmBytes(1),
+  virtualBytes: (): number => readStatmBytes(0),
   openFds(): number {
     try {
       return readdirSync('/proc/self/fd').length;

@@ -20,16 +20,16 @@ export const ExitCode = {
  * Interval of log lines during a normal stop, ms. A stop may take any time, as in etcd; send a
  * second signal to end it.
  */
-const stillStoppingMs = 5000;
+const shutdownLogIntervalMs = 5000;
 
 /**
  * Signals within this time, ms, count as one: `timeout`, npm and shells send theirs to the process
  * and to its group, so that it arrives twice.
  */
-export const sameSignalMs = 200;
+export const signalDebounceMs = 200;
 
 /** Logs a last line, flushes the log, and ends the process. */
-export function exitWith(log: HostLog | undefined, code: number): never {
+export function flushLogAndExit(log: HostLog | undefined, code: number): never {
   log?.flush();
   process.exit(code);
 }
@@ -51,7 +51,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
     const forget = (): void => {
       for (const name of Object.keys(names)) process.removeListener(name, handle);
     };
-    setTimeout(forget, sameSignalMs).unref();
+    setTimeout(forget, signalDebounceMs).unref();
     const end = (): void => {
       forget();
       log.flush();
@@ -64,7 +64,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
     const start = performance.now();
     const telling = setInterval(() => {
       log.warn('still stopping; a second signal ends the process at once', { took: formatDuration(performance.now() - start) });
-    }, stillStoppingMs);
+    }, shutdownLogIntervalMs);
     void stop().then(
       () => {
         clearInterval(telling);
@@ -86,14 +86,14 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
  * By default, Node opens its debugger port on SIGUSR1, which other users might reach. A listener
  * prevents that.
  */
-export function keepDebuggerShut(log: HostLog): void {
+export function disableDebuggerSignal(log: HostLog): void {
   process.on('SIGUSR1', () => {
     log.info('received signal; ignored', { signal: 'user defined signal 1' });
   });
 }
 
 /** Ends the process after an uncaught error (rule F-13), with the exit code from `codeOf`. */
-export function onUncaught(log: HostLog, codeOf: (error: unknown) => number): void {
+export function exitOnUncaughtError(log: HostLog, codeOf: (error: unknown) => number): void {
   const die = (error: unknown): void => {
     const fields =
       error instanceof Error
@@ -102,7 +102,7 @@ export function onUncaught(log: HostLog, codeOf: (error: unknown) => number): vo
     try {
       log.fatal('stopping after an error that nobody handled', fields);
     } finally {
-      exitWith(log, codeOf(error));
+      flushLogAndExit(log, codeOf(error));
     }
   };
   process.on('uncaughtException', die);

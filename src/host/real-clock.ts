@@ -1,7 +1,7 @@
 /** The system's clocks. */
 import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
-import type { Clock, SinceBoot, Timer } from '../base/clock.ts';
+import type { Clock, SystemUptime, Timer } from '../base/clock.ts';
 
 /** Node replaces a longer delay by 1 ms. */
 const timerMsMax = 2 ** 31 - 1;
@@ -11,7 +11,7 @@ const uptimeStepMs = 1500;
 
 export class RealClock implements Clock {
   #bootId: string | undefined;
-  #tellsBoot = true;
+  #hasBootInfo = true;
 
   mono(): number {
     return performance.now();
@@ -21,8 +21,8 @@ export class RealClock implements Clock {
     return Date.now();
   }
 
-  sinceBoot(): SinceBoot | undefined {
-    if (!this.#tellsBoot) return undefined;
+  sinceBoot(): SystemUptime | undefined {
+    if (!this.#hasBootInfo) return undefined;
     try {
       this.#bootId ??= readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
       const ms = uptime() * 1000;
@@ -30,17 +30,17 @@ export class RealClock implements Clock {
       return ms < Number(process.hrtime.bigint() / 1_000_000n) - uptimeStepMs ? undefined : { id: this.#bootId, ms };
     } catch {
       // Other systems, and some sandboxes, do not tell it. Do not try again each second.
-      this.#tellsBoot = false;
+      this.#hasBootInfo = false;
       return undefined;
     }
   }
 
   after(ms: number, fn: () => void): Timer {
-    return new OneShot(ms, fn);
+    return new OneShotTimer(ms, fn);
   }
 
   every(ms: number, fn: () => void): Timer {
-    return new Interval(ms, fn);
+    return new IntervalTimer(ms, fn);
   }
 
   defer(fn: () => void): void {
@@ -48,7 +48,7 @@ export class RealClock implements Clock {
   }
 }
 
-class OneShot implements Timer {
+class OneShotTimer implements Timer {
   #handle: NodeJS.Timeout | undefined;
 
   constructor(ms: number, fn: () => void) {
@@ -71,7 +71,7 @@ class OneShot implements Timer {
  * missed ticks are skipped. Node's own interval starts again after each late tick. On a busy
  * machine, ticks of 100 ms came every 107 ms, and elections took that much longer.
  */
-class Interval implements Timer {
+class IntervalTimer implements Timer {
   readonly #ms: number;
   readonly #fn: () => void;
   #due: number;

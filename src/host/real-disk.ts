@@ -1,13 +1,13 @@
 /** The disk interface on the real file system. */
 import * as fs from 'node:fs';
-import { DiskError, type Disk, type DiskFile, type DiskLock, type DiskStat, type DiskThread, type OpenOptions } from '../base/disk.ts';
-import type { ThreadFile } from './disk-job.ts';
+import { DiskError, type Disk, type DiskFile, type DiskLock, type DiskStat, type DiskThread, type FileOpenOptions } from '../base/disk.ts';
+import type { DiskThreadFile } from './disk-job.ts';
 import { PooledDiskThread } from './disk-pool.ts';
-import { quickSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
-import { tryLock } from './file-lock.ts';
+import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
+import { tryLockFile } from './file-lock.ts';
 import type { FileOwner } from './file-owner.ts';
 import { makeDirectory } from './make-directory.ts';
-import { openUncached, UncachedAhead } from './uncached-io.ts';
+import { openUncached, UncachedReadAhead } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
@@ -34,51 +34,51 @@ export class RealDisk implements Disk {
 
   constructor(options: RealDiskOptions = {}) {
     this.#skipSyncs = options.unsafeNoFsync === true;
-    this.#quickSyncMs = options.quickSyncMs ?? quickSyncMsDefault;
+    this.#quickSyncMs = options.quickSyncMs ?? inlineSyncMsDefault;
     this.#owner = options.owner;
   }
 
   mkdir(path: string, mode: number): void {
-    attempt('mkdir', path, () => {
+    withDiskError('mkdir', path, () => {
       const first = makeDirectory(path, mode);
-      if (first !== undefined) this.#owner?.giveDirectories(first, path);
+      if (first !== undefined) this.#owner?.chownDirectories(first, path);
     });
   }
 
-  open(path: string, options: OpenOptions): DiskFile {
+  open(path: string, options: FileOpenOptions): DiskFile {
     let flags = options.write ? fs.constants.O_RDWR : fs.constants.O_RDONLY;
     if (options.create === true) flags |= fs.constants.O_CREAT;
     if (options.exclusive === true) flags |= fs.constants.O_EXCL;
     if (options.truncate === true) flags |= fs.constants.O_TRUNC;
-    const fd = attempt('open', path, () => this.#open(path, flags, options.mode ?? 0o600));
+    const fd = withDiskError('open', path, () => this.#open(path, flags, options.mode ?? 0o600));
     return new RealFile(path, fd, options.write, this.#skipSyncs);
   }
 
   list(path: string): string[] {
-    return attempt('list', path, () => fs.readdirSync(path)).sort();
+    return withDiskError('list', path, () => fs.readdirSync(path)).sort();
   }
 
   stat(path: string): DiskStat | undefined {
-    const s = attempt('stat', path, () => fs.statSync(path, { throwIfNoEntry: false }));
+    const s = withDiskError('stat', path, () => fs.statSync(path, { throwIfNoEntry: false }));
     if (s === undefined) return undefined;
     return { bytes: s.size, isDirectory: s.isDirectory(), mode: s.mode & 0o7777 };
   }
 
   rename(from: string, to: string): void {
-    attempt('rename', from, () => fs.renameSync(from, to));
+    withDiskError('rename', from, () => fs.renameSync(from, to));
   }
 
   unlink(path: string): void {
-    attempt('unlink', path, () => fs.unlinkSync(path));
+    withDiskError('unlink', path, () => fs.unlinkSync(path));
   }
 
   removeTree(path: string): void {
-    attempt('remove', path, () => fs.rmSync(path, { recursive: true, force: true }));
+    withDiskError('remove', path, () => fs.rmSync(path, { recursive: true, force: true }));
   }
 
   syncDir(path: string): void {
     if (this.#skipSyncs) return;
-    attempt('syncDir', path, () => {
+    withDiskError('syncDir', path, () => {
       const fd = fs.openSync(path, 'r');
       try {
         fs.fsyncSync(fd);
@@ -89,10 +89,10 @@ export class RealDisk implements Disk {
   }
 
   lock(path: string): DiskLock | undefined {
-    const fd = attempt('lock', path, () => this.#open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600));
+    const fd = withDiskError('lock', path, () => this.#open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600));
     let held = false;
     try {
-      held = attempt('lock', path, () => tryLock(fd));
+      held = withDiskError('lock', path, () => tryLockFile(fd));
     } finally {
       if (!held) fs.closeSync(fd);
     }
@@ -108,7 +108,7 @@ export class RealDisk implements Disk {
   }
 
   freeBytes(path: string): number {
-    const s = attempt('statfs', path, () => fs.statfsSync(path));
+    const s = withDiskError('statfs', path, () => fs.statfsSync(path));
     return s.bavail * s.bsize;
   }
 
@@ -133,7 +133,7 @@ export class RealDisk implements Disk {
   }
 }
 
-class RealFile implements ThreadFile {
+class RealFile implements DiskThreadFile {
   readonly path: string;
   readonly fd: number;
   readonly #isWritable: boolean;
@@ -151,7 +151,7 @@ class RealFile implements ThreadFile {
   }
 
   size(): number {
-    return attempt('stat', this.path, () => fs.fstatSync(this.#open())).size;
+    return withDiskError('stat', this.path, () => fs.fstatSync(this.#open())).size;
   }
 
   read(into: Uint8Array, position: number): number {
@@ -170,7 +170,7 @@ class RealFile implements ThreadFile {
   }
 
   onePass<T>(pass: (read: DiskFile['read']) => T): T {
-    const ahead = new UncachedAhead();
+    const ahead = new UncachedReadAhead();
     // The file may stay open for long, and should not keep a second descriptor.
     let fd = openUncached(this.#open(), false);
     try {
@@ -186,7 +186,7 @@ class RealFile implements ThreadFile {
   }
 
   hasHoles(): boolean {
-    const { blocks, size } = attempt('stat', this.path, () => fs.fstatSync(this.#open()));
+    const { blocks, size } = withDiskError('stat', this.path, () => fs.fstatSync(this.#open()));
     return blocks * statBlockBytes < size;
   }
 
@@ -201,7 +201,7 @@ class RealFile implements ThreadFile {
   }
 
   truncate(bytes: number): void {
-    attempt('truncate', this.path, () => fs.ftruncateSync(this.#open(), bytes));
+    withDiskError('truncate', this.path, () => fs.ftruncateSync(this.#open(), bytes));
   }
 
   allocate(bytes: number): void {
@@ -211,12 +211,12 @@ class RealFile implements ThreadFile {
 
   sync(): void {
     if (this.#skipSyncs) return;
-    attempt('sync', this.path, () => fs.fdatasyncSync(this.#open()));
+    withDiskError('sync', this.path, () => fs.fdatasyncSync(this.#open()));
   }
 
   lock(): boolean {
     const fd = this.#open();
-    return attempt('lock', this.path, () => tryLock(fd));
+    return withDiskError('lock', this.path, () => tryLockFile(fd));
   }
 
   close(): void {
@@ -253,7 +253,7 @@ class RealFile implements ThreadFile {
   }
 }
 
-function attempt<T>(op: string, path: string, run: () => T): T {
+function withDiskError<T>(op: string, path: string, run: () => T): T {
   try {
     return run();
   } catch (error) {

@@ -19,7 +19,7 @@ interface OldFile {
   readonly compressed: boolean;
 }
 
-export class RotatedFile {
+export class RotatingLogFile {
   readonly bytesMax: number;
   readonly #path: string;
   readonly #rotation: LogRotation;
@@ -33,7 +33,7 @@ export class RotatedFile {
     this.bytesMax = rotation.bytesMax;
     this.#extension = extname(path);
     this.#prefix = `${basename(path, this.#extension)}-`;
-    this.#tidy();
+    this.#scheduleCleanup();
   }
 
   /**
@@ -45,7 +45,7 @@ export class RotatedFile {
     try {
       if (existsSync(this.#path)) renameSync(this.#path, join(dirname(this.#path), `${this.#prefix}${this.#stamp()}${this.#extension}`));
       const fd = openSync(this.#path, 'a', 0o600);
-      this.#tidy();
+      this.#scheduleCleanup();
       return fd;
     } catch {
       return undefined;
@@ -59,15 +59,15 @@ export class RotatedFile {
   #stamp(): string {
     const now = this.#now();
     const [newest] = this.#oldFiles();
-    return newest === undefined || newest.stamp < now ? now : stampText(timeOf(newest.stamp) + 1);
+    return newest === undefined || newest.stamp < now ? now : formatFileTimestamp(parseFileTimestamp(newest.stamp) + 1);
   }
 
   #now(): string {
     const ms = Date.now();
-    return stampText(this.#rotation.localTime ? ms - new Date(ms).getTimezoneOffset() * 60_000 : ms);
+    return formatFileTimestamp(this.#rotation.localTime ? ms - new Date(ms).getTimezoneOffset() * 60_000 : ms);
   }
 
-  #tidy(): void {
+  #scheduleCleanup(): void {
     // If this fails, the next rotation tries again.
     this.#tidying = this.#tidying.then(() => this.#removeAndCompress()).catch(() => undefined);
   }
@@ -90,13 +90,13 @@ export class RotatedFile {
     const { filesMax, daysMax, compress } = this.#rotation;
     if (filesMax === 0 && daysMax === 0 && !compress) return;
     const now = this.#now();
-    const oldest = timeOf(now) - daysMax * dayMs;
+    const oldest = parseFileTimestamp(now) - daysMax * dayMs;
     const kept: OldFile[] = [];
     // Delete first: on a full disk, no file could be compressed before.
     for (const [i, file] of this.#oldFiles().entries()) {
       // A name with a time to come does not tell the age.
       const isOver =
-        daysMax > 0 && (file.stamp > now ? statSync(file.path).mtimeMs < Date.now() - daysMax * dayMs : timeOf(file.stamp) < oldest);
+        daysMax > 0 && (file.stamp > now ? statSync(file.path).mtimeMs < Date.now() - daysMax * dayMs : parseFileTimestamp(file.stamp) < oldest);
       if ((filesMax > 0 && i >= filesMax) || isOver) await rm(file.path, { force: true });
       else kept.push(file);
     }
@@ -116,9 +116,9 @@ export class RotatedFile {
 }
 
 /** The time in a file's name, such as `2006-01-02T15-04-05.000`, as if it were UTC. */
-const stampText = (ms: number): string => new Date(ms).toISOString().slice(0, 23).replaceAll(':', '-');
+const formatFileTimestamp = (ms: number): string => new Date(ms).toISOString().slice(0, 23).replaceAll(':', '-');
 
-function timeOf(stamp: string): number {
+function parseFileTimestamp(stamp: string): number {
   const [day = '', time = ''] = stamp.split('T');
   return Date.parse(`${day}T${time.replaceAll('-', ':')}Z`);
 }

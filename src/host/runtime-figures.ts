@@ -2,8 +2,8 @@
 import { constants, monitorEventLoopDelay, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { Histogram } from '../base/metrics.ts';
-import type { RuntimeFigures } from '../base/runtime-figures.ts';
-import { TurnTimes } from '../base/turn-times.ts';
+import type { JsRuntimeMetrics } from '../base/runtime-figures.ts';
+import { EventLoopBlockTimes } from '../base/turn-times.ts';
 
 /**
  * Interval at which the event loop's delay is measured, ms: 50 wake-ups a second cost nothing, and
@@ -13,11 +13,11 @@ const resolutionMs = 20;
 const gcBuckets = [0.001, 0.01, 0.1, 1, 2, 5];
 
 /** Starts the measurements; call it once per process. */
-export function startRuntimeFigures(): RuntimeFigures {
+export function startRuntimeMetrics(): JsRuntimeMetrics {
   const delay = monitorEventLoopDelay({ resolution: resolutionMs });
   delay.enable();
   const gc = { minor: new Histogram(gcBuckets), major: new Histogram(gcBuckets), incremental: new Histogram(gcBuckets) };
-  const turns = new TurnTimes();
+  const turns = new EventLoopBlockTimes();
   // New objects are allocated in the young generation, which is collected when it is full.
   const young = (): { size: number; used: number } => {
     const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');

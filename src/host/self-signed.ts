@@ -9,11 +9,11 @@ import { resolve } from 'node:path';
 import { generate } from 'selfsigned';
 import type { Log } from '../base/log.ts';
 import { makeDirectory } from './make-directory.ts';
-import { placeFile } from './place-file.ts';
+import { writeFileAtomically } from './place-file.ts';
 
 const yearMs = 365 * 24 * 3_600_000;
 
-export interface SelfSignedPaths {
+export interface SelfSignedCertPaths {
   readonly certFile: string;
   readonly keyFile: string;
 }
@@ -23,13 +23,13 @@ export interface SelfSignedPaths {
  * Hosts are names, addresses or `host:port`.
  * @throws Error when the validity is zero; the file system's error
  */
-export async function selfSigned(
+export async function ensureSelfSignedCert(
   directory: string,
   hosts: readonly string[],
   validityYears: number,
   log: Log,
   nowMs: number,
-): Promise<SelfSignedPaths> {
+): Promise<SelfSignedCertPaths> {
   if (validityYears === 0) {
     const error = new Error('selfSignedCertValidity is invalid,it should be greater than 0');
     log.warn('cannot generate cert', { error });
@@ -42,7 +42,7 @@ export async function selfSigned(
 
   const notAfter = new Date(nowMs + validityYears * yearMs);
   log.warn('automatically generate certificates', { 'certificate-validity-bound-not-after': notAfter.toISOString() });
-  const names = [...new Set(hosts.map(hostOf).filter((h) => h !== ''))];
+  const names = [...new Set(hosts.map(stripPort).filter((h) => h !== ''))];
   const made = await generate([{ name: 'organizationName', value: 'etcd' }], {
     keyType: 'ec',
     curve: 'P-256',
@@ -63,9 +63,9 @@ export async function selfSigned(
           ]),
     ],
   });
-  placeFile(keyFile, made.private);
+  writeFileAtomically(keyFile, made.private);
   log.info('created key file', { path: keyFile });
-  placeFile(certFile, made.cert);
+  writeFileAtomically(certFile, made.cert);
   log.info('created cert file', { path: certFile });
   return { certFile, keyFile };
 }
@@ -80,7 +80,7 @@ function isUsable(certFile: string, keyFile: string, nowMs: number): boolean {
   }
 }
 
-function hostOf(text: string): string {
+function stripPort(text: string): string {
   const m = /^(?:\[([^\]]*)\]|([^:]*)):\d+$/.exec(text);
   return m === null ? text : (m[1] ?? m[2] ?? '');
 }

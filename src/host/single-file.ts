@@ -9,7 +9,7 @@ interface Sea {
 }
 
 /** The text of an embedded file; undefined when the program is not tsetcd's single executable. */
-export function embeddedText(path: string): string | undefined {
+export function readEmbeddedAsset(path: string): string | undefined {
   // Bun does not have this module.
   const sea = process.getBuiltinModule('node:sea') as Sea | undefined;
   if (sea?.isSea() !== true) return undefined;

@@ -3,12 +3,12 @@ import { lookup, Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
-import { candidates, parseResolvConf } from '../base/resolv-conf.ts';
+import { dnsSearchNames, parseResolvConf } from '../base/resolv-conf.ts';
 
 /** Timeout of a DNS query, ms. */
-const answerMs = 5000;
+const queryTimeoutMs = 5000;
 /** Queries to one server before it counts as unresponsive. */
-const tries = 2;
+const queryAttempts = 2;
 
 export interface SrvRecord {
   /** Without the final dot. */
@@ -23,7 +23,7 @@ export interface SrvRecord {
  * comma-separated).
  */
 function resolver(): Resolver {
-  const out = new Resolver({ timeout: answerMs, tries });
+  const out = new Resolver({ timeout: queryTimeoutMs, tries: queryAttempts });
   const servers = process.env.TSETCD_DNS_SERVERS ?? '';
   if (servers !== '') out.setServers(servers.split(','));
   return out;
@@ -39,10 +39,10 @@ export async function lookupSrv(service: string, domain: string, resolvConf = '/
   const name = `_${service}._tcp.${domain}`;
   const asked = resolver();
   let failure: unknown;
-  for (const full of candidates(name, parseResolvConf(textOf(resolvConf), hostname()))) {
+  for (const full of dnsSearchNames(name, parseResolvConf(readFileOrEmpty(resolvConf), hostname()))) {
     try {
       const found = await asked.resolveSrv(full.replace(/\.$/, ''));
-      return ordered(found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })));
+      return sortByPriorityAndWeight(found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })));
     } catch (error) {
       // Report an unresponsive server rather than a missing name.
       if (failure === undefined || reason(failure) === noSuchHost) failure = error;
@@ -52,7 +52,7 @@ export async function lookupSrv(service: string, domain: string, resolvConf = '/
 }
 
 /** The content of a file; empty when it does not exist. */
-function textOf(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
@@ -76,7 +76,7 @@ function reason(error: unknown): string {
   return (error as Error).message;
 }
 
-function ordered(records: readonly SrvRecord[]): SrvRecord[] {
+function sortByPriorityAndWeight(records: readonly SrvRecord[]): SrvRecord[] {
   const out: SrvRecord[] = [];
   const left = [...records].sort((a, b) => a.priority - b.priority || a.weight - b.weight);
   while (left.length > 0) {
@@ -121,7 +121,7 @@ export async function discoverClients(domain: string, serviceName: string): Prom
     ['http', 'etcd-client'],
   ] as const) {
     try {
-      for (const record of await lookupSrv(`${service}${suffix}`, domain)) out.push({ url: `${scheme}://${joined(record)}`, record });
+      for (const record of await lookupSrv(`${service}${suffix}`, domain)) out.push({ url: `${scheme}://${formatSrvAddress(record)}`, record });
     } catch (error) {
       failures.push((error as Error).message);
     }
@@ -130,6 +130,6 @@ export async function discoverClients(domain: string, serviceName: string): Prom
   return out;
 }
 
-export function joined({ target, port }: Pick<SrvRecord, 'target' | 'port'>): string {
+export function formatSrvAddress({ target, port }: Pick<SrvRecord, 'target' | 'port'>): string {
   return target.includes(':') ? `[${target}]:${port}` : `${target}:${port}`;
 }

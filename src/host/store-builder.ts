@@ -1,8 +1,8 @@
 /** Runs long work on stores in a separate thread, which ends with the job. */
 import type { Worker } from 'node:worker_threads';
 import type { Log, LogFields } from '../base/log.ts';
-import { type HelperSeat, helperEnded } from './helper-thread.ts';
-import { startWorker } from './start-worker.ts';
+import { type HelperThreadChannel, notifyHelperExited } from './helper-thread.ts';
+import { startWorkerThread } from './start-worker.ts';
 
 export interface StoreBuildJob {
   /** A bbolt file; without it, `to` is a store whose index is missing. */
@@ -11,12 +11,12 @@ export interface StoreBuildJob {
   readonly to: string;
   readonly unsafeNoFsync: boolean;
   /** For a thread that helps another one with its job. */
-  readonly helper?: HelperSeat;
+  readonly helper?: HelperThreadChannel;
 }
 
 /** A line for the log, a wish for another thread, or the end of the job. */
-export type StoreBuildAnswer =
-  | { readonly level?: undefined; readonly helper: HelperSeat }
+export type StoreBuildMessage =
+  | { readonly level?: undefined; readonly helper: HelperThreadChannel }
   | { readonly level: 'info' | 'warn' | 'error'; readonly message: string; readonly fields: LogFields | undefined }
   | { readonly level?: undefined; readonly helper?: undefined; readonly error: string | undefined };
 
@@ -27,10 +27,10 @@ export class StoreBuildError extends Error {
 function run(job: StoreBuildJob, log?: Log): Promise<void> {
   const what = job.from ?? job.to;
   return new Promise((resolve, reject) => {
-    const worker = startWorker('build-store', { workerData: job });
+    const worker = startWorkerThread('build-store', { workerData: job });
     worker.unref();
     const helpers: (Worker | undefined)[] = [];
-    worker.on('message', (answer: StoreBuildAnswer) => {
+    worker.on('message', (answer: StoreBuildMessage) => {
       if (answer.level !== undefined) {
         log?.[answer.level](answer.message, answer.fields);
         return;
@@ -50,8 +50,8 @@ function run(job: StoreBuildJob, log?: Log): Promise<void> {
 }
 
 /** Starts another thread for a job. If that fails, the first one does its work. */
-function startHelper(job: StoreBuildJob, helper: HelperSeat, log: Log | undefined): Worker | undefined {
-  const ended = (): void => helperEnded(helper);
+function startHelper(job: StoreBuildJob, helper: HelperThreadChannel, log: Log | undefined): Worker | undefined {
+  const ended = (): void => notifyHelperExited(helper);
   const failed = (error: unknown): void => {
     log?.warn('a thread that helps to build the index has failed; another one takes over its work', {
       path: job.to,
@@ -60,7 +60,7 @@ function startHelper(job: StoreBuildJob, helper: HelperSeat, log: Log | undefine
     ended();
   };
   try {
-    const worker = startWorker('build-store', { workerData: { ...job, helper }, transferList: [helper.port] });
+    const worker = startWorkerThread('build-store', { workerData: { ...job, helper }, transferList: [helper.port] });
     worker.unref();
     worker.once('error', failed);
     worker.once('exit', ended);
@@ -75,7 +75,7 @@ function startHelper(job: StoreBuildJob, helper: HelperSeat, log: Log | undefine
  * Builds a store's directory from a bbolt file; resolves when everything is synced.
  * @throws StoreBuildError
  */
-export function storeBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolean }): (from: string, to: string) => Promise<void> {
+export function createStoreBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolean }): (from: string, to: string) => Promise<void> {
   return (from, to) => run({ from, to, unsafeNoFsync });
 }
 
@@ -84,6 +84,6 @@ export function storeBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolea
  * damaged rows, which only the member itself may judge.
  * @throws StoreBuildError
  */
-export function indexBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolean }): (dir: string, log: Log) => Promise<void> {
+export function createIndexBuilder({ unsafeNoFsync }: { readonly unsafeNoFsync: boolean }): (dir: string, log: Log) => Promise<void> {
   return (dir, log) => run({ to: dir, unsafeNoFsync }, log);
 }

@@ -22,18 +22,18 @@ import {
 } from 'node:tls';
 import type { Log } from '../base/log.ts';
 import {
-  alternativeNames,
-  chainWords,
-  deservesSecondLook,
-  nameFault,
-  presentedWith,
-  standsFor,
+  parseSubjectAltNames,
+  opensslErrorToGoText,
+  shouldReverifyByGoRules,
+  hostnameMismatchText,
+  peerCertificateChain,
+  isCertValidForHost,
   TrustedCertificates,
-  type ChainUsage,
+  type CertificateUsage,
 } from '../base/certificate-chain.ts';
-import type { TlsSide } from '../base/tls-side.ts';
+import type { TlsInfo } from '../base/tls-side.ts';
 import { TlsFilesError } from './tls-files-error.ts';
-import { crlBytesMax, normalSerial, revokedSerials } from './crl.ts';
+import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 
 /**
  * A file that changed less than this long ago, ms, is read again next time, since another change
@@ -48,7 +48,7 @@ const pemBytesMax = 4 * 1024 * 1024;
  */
 const chainMax = 100;
 
-export interface TlsFilesOptions extends TlsSide {
+export interface TlsFilesOptions extends TlsInfo {
   /** OpenSSL's cipher list. */
   readonly ciphers: string;
   readonly minVersion: SecureVersion;
@@ -59,13 +59,13 @@ export interface TlsFilesOptions extends TlsSide {
 }
 
 /** TLS options for a listener. */
-export interface FilesListenerTls {
+export interface ReloadingListenerTls {
   readonly options: TlsOptions;
   readonly refresh: () => SecureContextOptions | undefined;
   readonly verify: (socket: TLSSocket) => string | undefined | Promise<string | undefined>;
 }
 
-interface Material {
+interface LoadedTlsFiles {
   readonly trusted: TrustedCertificates;
   readonly server: SecureContextOptions;
   readonly dial: SecureContextOptions;
@@ -80,9 +80,9 @@ interface Material {
 export class TlsFiles {
   readonly #options: TlsFilesOptions;
   readonly #watched: readonly string[];
-  readonly #demandsCertificates: boolean;
+  readonly #requiresClientCert: boolean;
   #stamp: string;
-  #material: Material;
+  #material: LoadedTlsFiles;
   /** The last logged error, so that it is not repeated at each handshake. */
   #failure = '';
   #crlStamp = '';
@@ -91,7 +91,7 @@ export class TlsFiles {
   /** Reads the files. @throws TlsFilesError with etcd's message */
   constructor(options: TlsFilesOptions) {
     this.#options = options;
-    this.#demandsCertificates = options.clientCertAuth || options.trustedCaFile !== '';
+    this.#requiresClientCert = options.clientCertAuth || options.trustedCaFile !== '';
     const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, allowedCommonNames, allowedHostnames } = options;
     if (certFile === '' || keyFile === '') {
       throw new TlsFilesError(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`);
@@ -103,11 +103,11 @@ export class TlsFiles {
     }
     if (allowedCommonNames.length > 0 && allowedHostnames.length > 0) {
       throw new TlsFilesError(
-        `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${quoted(allowedCommonNames)}, hostnames=${quoted(allowedHostnames)})`,
+        `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatGoStringList(allowedCommonNames)}, hostnames=${formatGoStringList(allowedHostnames)})`,
       );
     }
     this.#watched = [...new Set([certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile])].filter((f) => f !== '');
-    this.#stamp = stampOf(this.#watched);
+    this.#stamp = statFingerprint(this.#watched);
     this.#material = this.#read();
   }
 
@@ -115,10 +115,10 @@ export class TlsFiles {
    * Options for a listener. With `sanLookup`, a client's certificate must be valid for the client's
    * address, as etcd requires of peers and on metrics ports.
    */
-  listenerTls(sanLookup?: LookupFunction): FilesListenerTls {
+  listenerTls(sanLookup?: LookupFunction): ReloadingListenerTls {
     let used = this.#current();
     return {
-      options: { ...used.server, requestCert: this.#demandsCertificates, rejectUnauthorized: false },
+      options: { ...used.server, requestCert: this.#requiresClientCert, rejectUnauthorized: false },
       refresh: () => {
         const now = this.#current();
         if (now === used) return undefined;
@@ -154,17 +154,17 @@ export class TlsFiles {
     const common = commonNameOf(socket);
     const certificate = socket.getPeerX509Certificate();
     if (host !== undefined && !socket.authorized && !this.#options.selfSigned) {
-      const named = certificate === undefined || standsFor(certificate, hostOf(host));
+      const named = certificate === undefined || isCertValidForHost(certificate, hostOf(host));
       const wrong =
-        certificate !== undefined && !named ? nameFault(certificate, hostOf(host)) : this.#chainFault(socket, certificate, 'server');
+        certificate !== undefined && !named ? hostnameMismatchText(certificate, hostOf(host)) : this.#checkChain(socket, certificate, 'server');
       if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     }
     if (certificate !== undefined && !this.#hasAllowedName(common, certificate)) return notAllowed;
     return this.#revocation(certificate);
   }
 
-  #current(): Material {
-    const stamp = stampOf(this.#watched);
+  #current(): LoadedTlsFiles {
+    const stamp = statFingerprint(this.#watched);
     if (stamp === this.#stamp && stamp !== '') return this.#material;
     this.#stamp = stamp;
     const { log, certFile, keyFile, trustedCaFile } = this.#options;
@@ -185,14 +185,14 @@ export class TlsFiles {
   }
 
   /** Returns `former` when the content has not changed. */
-  #read(former?: Material): Material {
+  #read(former?: LoadedTlsFiles): LoadedTlsFiles {
     const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, ciphers, minVersion, maxVersion } = this.#options;
     const cert = readPem(certFile);
     const key = readPem(keyFile);
     const own = clientCertFile !== '';
     const clientCert = own ? readPem(clientCertFile) : cert;
     const clientKey = own ? readPem(clientKeyFile) : key;
-    const trusted = trustedCaFile === '' ? undefined : readAuthorities(trustedCaFile);
+    const trusted = trustedCaFile === '' ? undefined : readCaBundle(trustedCaFile);
     const ca = trusted?.bytes;
     const hash = createHash('sha256');
     for (const part of [cert, key, clientCert, clientKey, ca ?? '']) hash.update(String(part.length)).update(':').update(part);
@@ -213,7 +213,7 @@ export class TlsFiles {
       honorCipherOrder: true,
       // A resumed session would skip the verification, although authorities may have changed or a
       // certificate may have expired.
-      ...(this.#demandsCertificates ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
+      ...(this.#requiresClientCert ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
     };
     const dial: SecureContextOptions = { ...common, cert: clientCert, key: clientKey };
     checkContext(server, { cert: certFile, key: keyFile });
@@ -222,10 +222,10 @@ export class TlsFiles {
   }
 
   #verify(socket: TLSSocket, sanLookup: LookupFunction | undefined): string | undefined | Promise<string | undefined> {
-    if (!this.#demandsCertificates) return undefined;
+    if (!this.#requiresClientCert) return undefined;
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) return "tls: client didn't provide a certificate";
-    const wrong = socket.authorized ? undefined : this.#chainFault(socket, certificate, 'client');
+    const wrong = socket.authorized ? undefined : this.#checkChain(socket, certificate, 'client');
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     if (!this.#hasAllowedName(commonNameOf(socket), certificate)) return notAllowed;
     const revoked = this.#revocation(certificate);
@@ -237,26 +237,26 @@ export class TlsFiles {
    * Checks again, by Go's rules, a certificate that OpenSSL refused. Returns the reason for a
    * refusal, or undefined when it is trusted.
    */
-  #chainFault(socket: TLSSocket, certificate: X509Certificate | undefined, usage: ChainUsage): string | undefined {
+  #checkChain(socket: TLSSocket, certificate: X509Certificate | undefined, usage: CertificateUsage): string | undefined {
     if (certificate === undefined) return 'tls: no certificate';
-    if (!deservesSecondLook(socket.authorizationError)) return chainWords(socket.authorizationError, certificate, Date.now());
-    return this.#current().trusted.fault(certificate, presentedWith(certificate), { usage, nowMs: Date.now() });
+    if (!shouldReverifyByGoRules(socket.authorizationError)) return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
+    return this.#current().trusted.fault(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
   }
 
   #hasAllowedName(common: string, certificate: X509Certificate): boolean {
     const { allowedCommonNames, allowedHostnames } = this.#options;
     if (allowedCommonNames.length > 0 && !allowedCommonNames.includes(common)) return false;
-    return allowedHostnames.length === 0 || allowedHostnames.some((n) => standsFor(certificate, hostOf(n)));
+    return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, hostOf(n)));
   }
 
   #revocation(certificate: X509Certificate | undefined): string | undefined {
     const { crlFile } = this.#options;
     if (crlFile === '' || certificate === undefined) return undefined;
     try {
-      const stamp = stampOf([crlFile]);
+      const stamp = statFingerprint([crlFile]);
       if (stamp === '' || stamp !== this.#crlStamp) {
         this.#crlStamp = '';
-        this.#revoked = revokedSerials(readFile(crlFile, crlBytesMax));
+        this.#revoked = parseRevokedSerials(readFile(crlFile, crlBytesMax));
         this.#crlStamp = stamp;
       }
     } catch (error) {
@@ -264,7 +264,7 @@ export class TlsFiles {
     }
     let at: X509Certificate | undefined = certificate;
     for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
-      const serial = normalSerial(at.serialNumber);
+      const serial = normalizeCertSerial(at.serialNumber);
       if (this.#revoked.has(serial)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
     }
     return undefined;
@@ -277,7 +277,7 @@ const notAllowed = 'client certificate authentication failed';
  * Identity and timestamps of files; empty when one is missing, or so new that a further change
  * might not show.
  */
-function stampOf(paths: readonly string[]): string {
+function statFingerprint(paths: readonly string[]): string {
   let stamp = '';
   const fresh = Date.now() - racyMs;
   for (const path of paths) {
@@ -308,7 +308,7 @@ function readPem(path: string): Buffer {
 /**
  * Reads a bundle of authorities and checks each one: OpenSSL would silently skip unreadable ones.
  */
-function readAuthorities(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
+function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
   const bytes = readPem(path);
   const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length === 0) throw new TlsFilesError(`${path}: no certificate of an authority in it`);
@@ -326,7 +326,7 @@ function readAuthorities(path: string): { readonly bytes: Buffer; readonly autho
 
 /** Checks whether OpenSSL accepts the files. The error names the file with the problem. */
 function checkContext(options: SecureContextOptions, paths: { readonly cert: string; readonly key: string }): void {
-  const fault = certificateFault(String(options.cert), paths.cert) ?? keyFault(String(options.key), paths.key);
+  const fault = checkCertificatePem(String(options.cert), paths.cert) ?? checkKeyPem(String(options.key), paths.key);
   if (fault !== undefined) throw new TlsFilesError(`tls: ${fault}`);
   try {
     createSecureContext(options);
@@ -341,14 +341,14 @@ function checkContext(options: SecureContextOptions, paths: { readonly cert: str
 const certificateBlock = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/;
 const keyBlock = /-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----/;
 
-function certificateFault(pem: string, path: string): string | undefined {
+function checkCertificatePem(pem: string, path: string): string | undefined {
   if (certificateBlock.test(pem)) return undefined;
   return keyBlock.test(pem)
     ? `failed to find certificate PEM data in ${path}, but did find a private key; PEM inputs may have been switched`
-    : `failed to find any PEM data of a certificate in ${path}${emptyWords(pem)}`;
+    : `failed to find any PEM data of a certificate in ${path}${describeEmptyPem(pem)}`;
 }
 
-function keyFault(pem: string, path: string): string | undefined {
+function checkKeyPem(pem: string, path: string): string | undefined {
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
     const remedy = `openssl pkey -in ${path} -out plain.key; chmod 600 plain.key`;
     return `failed to parse private key: ${path} is encrypted, and a member cannot ask for its passphrase (${remedy})`;
@@ -356,7 +356,7 @@ function keyFault(pem: string, path: string): string | undefined {
   if (!keyBlock.test(pem)) {
     return certificateBlock.test(pem)
       ? `found a certificate rather than a key in ${path}; PEM inputs may have been switched`
-      : `failed to find any PEM data of a private key in ${path}${emptyWords(pem)}`;
+      : `failed to find any PEM data of a private key in ${path}${describeEmptyPem(pem)}`;
   }
   try {
     createPrivateKey(pem);
@@ -366,7 +366,7 @@ function keyFault(pem: string, path: string): string | undefined {
   }
 }
 
-function emptyWords(pem: string): string {
+function describeEmptyPem(pem: string): string {
   return pem.trim() === '' ? ': the file is empty' : '';
 }
 
@@ -383,7 +383,7 @@ function hostOf(name: string): { readonly name: string; readonly isAddress: bool
 
 /** etcd's check that a client's certificate is valid for the address of its connection. */
 async function sanMismatch(certificate: X509Certificate, remote: string | undefined, lookup: LookupFunction): Promise<string | undefined> {
-  const { addresses, hosts } = alternativeNames(certificate.subjectAltName);
+  const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
   if (addresses.length === 0 && hosts.length === 0) return undefined;
   if (remote === undefined) return 'tls: a certificate with names needs an address to compare them with';
   const address = remote.replace(/^::ffff:(?=\d+\.)/, '');
@@ -396,7 +396,7 @@ async function sanMismatch(certificate: X509Certificate, remote: string | undefi
   const allowed = (name: string): boolean => plain.includes(name) || suffixes.some((s) => name.endsWith(s));
   // Search the hosts file here first: c-ares omits the first name of each line, which often is the
   // only one.
-  if (hostsNames(hostsFile(), address).some(allowed)) return undefined;
+  if (findNamesInHostsFile(readHostsFile(), address).some(allowed)) return undefined;
   let failure = '';
   try {
     for (const found of await dns.reverse(address)) if (allowed(found.replace(/\.$/, ''))) return undefined;
@@ -414,7 +414,7 @@ async function sanMismatch(certificate: X509Certificate, remote: string | undefi
   return `tls: ${JSON.stringify(address)} does not match any of DNSNames [${shown}]${failure === '' ? '' : ` (${failure})`}`;
 }
 
-function hostsFile(): string {
+function readHostsFile(): string {
   try {
     return readFileSync('/etc/hosts', 'latin1');
   } catch {
@@ -423,19 +423,19 @@ function hostsFile(): string {
 }
 
 /** All names of an address in a hosts file, in whatever notation the address is written there. */
-export function hostsNames(text: string, address: string): readonly string[] {
-  const wanted = normalAddress(address);
+export function findNamesInHostsFile(text: string, address: string): readonly string[] {
+  const wanted = normalizeAddress(address);
   return text.split('\n').flatMap((line) => {
     const [at = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/);
-    return isIP(at) !== 0 && normalAddress(at) === wanted ? names.map((n) => n.replace(/\.$/, '')) : [];
+    return isIP(at) !== 0 && normalizeAddress(at) === wanted ? names.map((n) => n.replace(/\.$/, '')) : [];
   });
 }
 
-function normalAddress(address: string): string {
+function normalizeAddress(address: string): string {
   return isIP(address) === 6 && !address.includes('%') ? new URL(`http://[${address}]`).hostname : address;
 }
 
 /** Formats a list like Go: `["a" "b"]`. */
-function quoted(names: readonly string[]): string {
+function formatGoStringList(names: readonly string[]): string {
   return `[${names.map((name) => JSON.stringify(name)).join(' ')}]`;
 }

@@ -55,7 +55,7 @@ export class UncachedIo {
 }
 
 /** Reads a file in large pieces, and hands out small ones. */
-export class UncachedAhead {
+export class UncachedReadAhead {
   readonly #memory = alignedMemory();
   /** The part of the file that is in the memory. */
   #from = 0;

@@ -6,10 +6,10 @@
  */
 import { existsSync } from 'node:fs';
 
-export const workerTexts: Readonly<Record<string, string>> = {};
+export const embeddedWorkerSources: Readonly<Record<string, string>> = {};
 
 /** @throws Error when there is no build yet */
-export function workerFile(name: string): URL {
+export function workerFileUrl(name: string): URL {
   const url = new URL(`../../dist/workers/${name}.cjs`, import.meta.url);
   if (!existsSync(url)) throw new Error(`worker ${name} is not built: run npm run build`);
   return url;

@@ -1,7 +1,7 @@
 /** Elections: requests votes, and counts them. */
 import { isConfChangeEntry } from './confchange/codec.ts';
 import { StateType } from './machine.ts';
-import { newMessage, transferContext, typeName } from './message.ts';
+import { newRaftMessage, leaderTransferContext, messageTypeName } from './message.ts';
 import type { Raft } from './raft.ts';
 import { MessageType } from './types.ts';
 
@@ -34,8 +34,8 @@ export function startCampaign(r: Raft, kind: CampaignKind): void {
     return;
   }
   r.config.log.info(`${r.name} is starting a new election at term ${r.term}`);
-  if (kind === 'pre-vote') askForPreVotes(r);
-  else askForVotes(r, kind);
+  if (kind === 'pre-vote') requestPreVotes(r);
+  else requestVotes(r, kind);
 }
 
 /** Counts a vote. */
@@ -47,7 +47,7 @@ export function countVote(r: Raft, from: bigint, granted: boolean): void {
   r.config.log.info(`${r.name} has received ${yes} ${kind} votes and ${no} vote rejections`);
   switch (r.tracker.voteResult()) {
     case 'won':
-      if (r.state === StateType.PreCandidate) askForVotes(r, 'election');
+      if (r.state === StateType.PreCandidate) requestVotes(r, 'election');
       else r.becomeLeader();
       break;
     case 'lost':
@@ -58,14 +58,14 @@ export function countVote(r: Raft, from: bigint, granted: boolean): void {
   }
 }
 
-function askForPreVotes(r: Raft): void {
+function requestPreVotes(r: Raft): void {
   r.becomePreCandidate();
   // This member's own pre-vote changes no durable state, so it counts immediately.
   countVote(r, r.id, true);
   if (r.state === StateType.PreCandidate) sendVoteRequests(r, MessageType.MsgPreVote, r.term + 1, 'pre-vote');
 }
 
-function askForVotes(r: Raft, kind: CampaignKind): void {
+function requestVotes(r: Raft, kind: CampaignKind): void {
   r.becomeCandidate();
   sendVoteRequests(r, MessageType.MsgVote, r.term, kind);
 }
@@ -73,12 +73,12 @@ function askForVotes(r: Raft, kind: CampaignKind): void {
 function sendVoteRequests(r: Raft, type: number, term: number, kind: CampaignKind): void {
   for (const member of r.tracker.members) {
     if (member.id === r.id || !r.tracker.isVoter(member.id)) continue;
-    const m = newMessage(type, member.id);
+    const m = newRaftMessage(type, member.id);
     m.term = term;
     m.index = r.log.lastIndex;
     m.logTerm = r.log.lastTerm;
-    r.config.log.info(`${r.name} ${r.logEnd} sent ${typeName(type)} request to ${member.id.toString(16)} at term ${r.term}`);
-    if (kind === 'transfer') m.context = transferContext;
+    r.config.log.info(`${r.name} ${r.logEnd} sent ${messageTypeName(type)} request to ${member.id.toString(16)} at term ${r.term}`);
+    if (kind === 'transfer') m.context = leaderTransferContext;
     // Send vote requests only when this member's own vote is durable. Otherwise the others could
     // elect it, and after a crash it could vote for another member in the same term.
     if (type === MessageType.MsgVote) r.sendAfterAppend(m);

@@ -22,7 +22,7 @@ import { entryOverheadBytes } from './message.ts';
 import type { Entry, Snapshot } from './types.ts';
 
 /** The durable part of one Ready, which is being written to the WAL. */
-interface Write {
+interface PendingWrite {
   readonly token: number;
   /** The last entry that is durable when this write is done. */
   last: number;
@@ -33,12 +33,12 @@ interface Write {
 }
 
 /** Committed entries that were passed to the state machine, but are not applied yet. */
-interface Batch {
+interface ApplyBatch {
   readonly last: number;
   readonly bytes: number;
 }
 
-export interface RaftLogStart {
+export interface RaftLogInitialState {
   readonly entries: readonly Entry[];
   readonly snapshotIndex: number;
   readonly snapshotTerm: number;
@@ -54,25 +54,25 @@ export class RaftLog {
   #snapshotTerm: number;
   #committed: number;
   #applied: number;
-  #handed: number;
+  #applying: number;
   #stable: number;
   #durableCommit: number;
   #written: number;
-  readonly #writes: Write[] = [];
-  readonly #batches: Batch[] = [];
+  readonly #writes: PendingWrite[] = [];
+  readonly #batches: ApplyBatch[] = [];
   #batchBytes = 0;
   readonly #batchBytesMax: number;
   /** A received snapshot that is not durable yet. */
   #snapshot: Snapshot | undefined = undefined;
   #snapshotWritten = false;
 
-  constructor(start: RaftLogStart) {
+  constructor(start: RaftLogInitialState) {
     this.#entries = [...start.entries];
     this.#snapshotIndex = start.snapshotIndex;
     this.#snapshotTerm = start.snapshotTerm;
     this.#committed = start.committed;
     this.#applied = start.applied;
-    this.#handed = start.applied;
+    this.#applying = start.applied;
     this.#stable = start.snapshotIndex + start.entries.length;
     this.#written = this.#stable;
     this.#durableCommit = start.committed;
@@ -173,7 +173,7 @@ export class RaftLog {
     const first = entries[at];
     if (first === undefined) return;
     invariant(first.Index <= this.lastIndex + 1, 'entries go on from the log without a gap', { first: first.Index, last: this.lastIndex });
-    if (first.Index <= this.lastIndex) this.#cutFrom(first.Index);
+    if (first.Index <= this.lastIndex) this.#truncateFrom(first.Index);
     for (; at < entries.length; at++) {
       const entry = entries[at];
       if (entry !== undefined) this.#entries.push(entry);
@@ -240,7 +240,7 @@ export class RaftLog {
       this.#durableCommit = write.commit;
       if (write.snapshotIndex === 0) continue;
       if (this.#snapshot?.metadata?.index === write.snapshotIndex) this.#snapshot = undefined;
-      this.#handed = Math.max(this.#handed, write.snapshotIndex);
+      this.#applying = Math.max(this.#applying, write.snapshotIndex);
     }
   }
 
@@ -249,7 +249,7 @@ export class RaftLog {
   /** Whether there are entries to apply. @param limit  the highest commit index to use */
   hasCommitted(limit: number): boolean {
     return (
-      this.#handed < Math.min(limit, this.#committed, this.#stable) &&
+      this.#applying < Math.min(limit, this.#committed, this.#stable) &&
       this.#snapshot === undefined &&
       this.#batchBytes < this.#batchBytesMax
     );
@@ -262,22 +262,22 @@ export class RaftLog {
   takeCommitted(limit: number): Entry[] {
     if (!this.hasCommitted(limit)) return [];
     const end = Math.min(limit, this.#committed, this.#stable);
-    const entries = this.slice(this.#handed + 1, end + 1, this.#batchBytesMax - this.#batchBytes);
+    const entries = this.slice(this.#applying + 1, end + 1, this.#batchBytesMax - this.#batchBytes);
     const last = entries[entries.length - 1];
-    invariant(last !== undefined && entries[0]?.Index === this.#handed + 1, 'what is to be applied next is in the log', {
-      next: this.#handed + 1,
+    invariant(last !== undefined && entries[0]?.Index === this.#applying + 1, 'what is to be applied next is in the log', {
+      next: this.#applying + 1,
     });
     let bytes = 0;
     for (const entry of entries) bytes += entry.Data.length + entryOverheadBytes;
     this.#batches.push({ last: last.Index, bytes });
     this.#batchBytes += bytes;
-    this.#handed = last.Index;
+    this.#applying = last.Index;
     return entries;
   }
 
   appliedTo(index: number): void {
     if (index <= this.#applied) return;
-    invariant(index <= this.#handed, 'only what was handed out is applied', { index, handed: this.#handed });
+    invariant(index <= this.#applying, 'only what was handed out is applied', { index, handed: this.#applying });
     this.#applied = index;
     for (let batch = this.#batches[0]; batch !== undefined && batch.last <= index; batch = this.#batches[0]) {
       this.#batches.shift();
@@ -300,7 +300,7 @@ export class RaftLog {
     invariant(index > this.#committed, 'a snapshot moves the commit index forward', { index, committed: this.#committed });
     // Entries after the commit index may conflict with those in the snapshot, so none of them
     // counts as stable any more.
-    this.#cutFrom(this.#committed + 1);
+    this.#truncateFrom(this.#committed + 1);
     this.#entries = [];
     this.#snapshotIndex = index;
     this.#snapshotTerm = term;
@@ -310,7 +310,7 @@ export class RaftLog {
     this.#snapshotWritten = false;
   }
 
-  #cutFrom(index: number): void {
+  #truncateFrom(index: number): void {
     invariant(index > this.#committed, 'a committed entry is never replaced', { index, committed: this.#committed });
     if (index > this.#snapshotIndex) this.#entries.length = Math.min(this.#entries.length, index - this.#snapshotIndex - 1);
     const last = index - 1;

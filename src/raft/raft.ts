@@ -9,25 +9,25 @@
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { invariant } from '../base/invariant.ts';
-import { asV2 } from './confchange/codec.ts';
-import { applyChange } from './confchange/changer.ts';
-import type { Config } from './confchange/config.ts';
-import { restoreConfig } from './confchange/restore.ts';
+import { toConfChangeV2 } from './confchange/codec.ts';
+import { applyChangeToConfig } from './confchange/changer.ts';
+import type { MembershipConfig } from './confchange/config.ts';
+import { configFromConfState } from './confchange/restore.ts';
 import { campaignIfDue, countVote, startCampaign } from './election.ts';
 import { RaftLog } from './log.ts';
 import { StateType, type RaftConfig, type ReadState, type StepResult } from './machine.ts';
-import { isForwarded, isKnown, isLocalMessage, isResponse, isSound, isTransferContext, newMessage, typeName } from './message.ts';
-import { ReadOnly, type ReadRequest } from './read-only.ts';
-import { broadcastAppend, broadcastCommit, broadcastHeartbeat, raiseCommit, sendAppendTo } from './replication.ts';
-import { recoveredState } from './recovery.ts';
+import { isForwardedMessage, isPeerMessageType, isLocalMessage, isResponseMessage, isWellFormedMessage, isLeaderTransferContext, newRaftMessage, messageTypeName } from './message.ts';
+import { ReadIndexQueue, type ReadIndexRequest } from './read-only.ts';
+import { broadcastAppend, broadcastCommit, broadcastHeartbeat, maybeAdvanceCommit, sendAppendTo } from './replication.ts';
+import { recoverRaftState } from './recovery.ts';
 import { stepCandidate } from './step-candidate.ts';
 import { stepFollower } from './step-follower.ts';
-import { checkQuorumNow, handOver, leaveJointIfDue, releaseReads, stepLeader } from './step-leader.ts';
+import { stepDownIfQuorumInactive, handOffLeadership, leaveJointIfDue, releaseConfirmedReads, stepLeader } from './step-leader.ts';
 import { ProgressTracker } from './tracker/tracker.ts';
 import {
   EntryType,
   MessageType,
-  noMember,
+  noMemberId,
   type ConfChange,
   type ConfChangeV2,
   type ConfState,
@@ -44,7 +44,7 @@ export class Raft {
 
   term: number;
   vote: MemberId;
-  lead: MemberId = noMember;
+  lead: MemberId = noMemberId;
   state: StateType = StateType.Follower;
   electionElapsed = 0;
   heartbeatElapsed = 0;
@@ -64,7 +64,7 @@ export class Raft {
 
   // Fields that only a leader uses:
   /** The member to which leadership is being transferred. Proposals are refused meanwhile. */
-  leadTransferee: MemberId = noMember;
+  leadTransferee: MemberId = noMemberId;
   /**
    * Whether this leader has no vote in the new configuration. It steps down as soon as a voter can
    * take over, at the latest after an election timeout.
@@ -78,9 +78,9 @@ export class Raft {
    * crash could restore the configuration in which its vote is needed.
    */
   heldChange = 0;
-  readonly reads = new ReadOnly();
+  readonly reads = new ReadIndexQueue();
   /** Reads that arrived before the first commit of the term. */
-  earlyReads: ReadRequest[] = [];
+  earlyReads: ReadIndexRequest[] = [];
 
   /** Messages to send at once. */
   messages: Message[] = [];
@@ -90,7 +90,7 @@ export class Raft {
   snapshotSource: (() => Snapshot | undefined) | undefined = undefined;
 
   constructor(config: RaftConfig) {
-    invariant(config.id !== noMember, 'a member has an id');
+    invariant(config.id !== noMemberId, 'a member has an id');
     invariant(config.heartbeatTicks > 0, 'heartbeats come at least every tick', { heartbeatTicks: config.heartbeatTicks });
     invariant(config.electionTicks > config.heartbeatTicks, 'an election takes longer than a heartbeat', {
       electionTicks: config.electionTicks,
@@ -99,14 +99,14 @@ export class Raft {
     invariant(config.maxCommittedBytes > 0, 'at least one entry may be applied at a time');
     this.config = config;
     this.id = config.id;
-    const start = recoveredState(config);
+    const start = recoverRaftState(config);
     this.log = new RaftLog(start.log);
     this.tracker = new ProgressTracker(config.maxInflightMsgs);
     this.tracker.adopt(start.config, this.log.lastIndex);
     this.term = start.term;
     this.vote = start.vote;
     config.log.info(`${this.name} switched to configuration ${describe(this.tracker.confState())}`);
-    this.becomeFollower(this.term, noMember);
+    this.becomeFollower(this.term, noMemberId);
     config.log.info(`${this.name} became follower at term ${this.term}`);
     const peers = this.tracker.members.map((m) => m.id.toString(16)).join(',');
     const { committed, applied, lastIndex, lastTerm } = this.log;
@@ -131,7 +131,7 @@ export class Raft {
   }
 
   /** The commit index that may be announced to other members and to this member's state machine. */
-  get openCommit(): number {
+  get announceableCommit(): number {
     return this.heldChange === 0 ? this.log.committed : this.heldChange - 1;
   }
 
@@ -154,10 +154,10 @@ export class Raft {
     this.heartbeatElapsed++;
     if (this.electionElapsed >= this.config.electionTicks) {
       this.electionElapsed = 0;
-      if (this.config.checkQuorum) checkQuorumNow(this);
+      if (this.config.checkQuorum) stepDownIfQuorumInactive(this);
       // The transfer took too long: accept proposals again.
-      this.leadTransferee = noMember;
-      if (this.isLeaving) this.becomeFollower(this.term, noMember);
+      this.leadTransferee = noMemberId;
+      if (this.isLeaving) this.becomeFollower(this.term, noMemberId);
     }
     if (this.isLeader() && this.heartbeatElapsed >= this.config.heartbeatTicks) {
       this.heartbeatElapsed = 0;
@@ -169,27 +169,27 @@ export class Raft {
 
   step(m: Message): StepResult {
     if (isLocalMessage(m.type)) return 'local-message';
-    if (m.to !== this.id || !isKnown(m.type) || !isSound(m)) return this.#drop(m, 'it is not for this member or makes no sense');
+    if (m.to !== this.id || !isPeerMessageType(m.type) || !isWellFormedMessage(m)) return this.#drop(m, 'it is not for this member or makes no sense');
     // A forwarded request may come back to its sender.
-    if (m.from === noMember || (m.from === this.id && !isForwarded(m.type))) return this.#drop(m, 'it lacks a sender');
+    if (m.from === noMemberId || (m.from === this.id && !isForwardedMessage(m.type))) return this.#drop(m, 'it lacks a sender');
     if (m.type === MessageType.MsgProp || m.type === MessageType.MsgReadIndex) return this.#stepRole(m);
     if (m.term === 0) return this.#drop(m, 'it lacks a term');
-    if (isResponse(m.type) && this.tracker.get(m.from) === undefined) return 'peer-not-found';
+    if (isResponseMessage(m.type) && this.tracker.get(m.from) === undefined) return 'peer-not-found';
     if (m.term > this.term) {
       if (!this.#enterTermOf(m)) return 'dropped';
     } else if (m.term < this.term) {
-      this.#answerOldTerm(m);
+      this.#respondToStaleTerm(m);
       return 'dropped';
     }
     if (m.type === MessageType.MsgVote || m.type === MessageType.MsgPreVote) {
-      this.#answerCandidate(m);
+      this.#handleVoteRequest(m);
       return 'ok';
     }
     return this.#stepRole(m);
   }
 
   /** Handles a request of this member itself. It has no term to compare. */
-  stepOwn(m: Message): StepResult {
+  stepLocal(m: Message): StepResult {
     return this.#stepRole(m);
   }
 
@@ -206,21 +206,21 @@ export class Raft {
         // A member that heard from its leader within an election timeout ignores candidates, so
         // that a cut-off member cannot depose a healthy leader. A transfer is exempt: there the
         // leader asked for the vote.
-        const hearsLeader = this.config.checkQuorum && this.lead !== noMember && this.electionElapsed < this.config.electionTicks;
-        if (hearsLeader && !isTransferContext(m.context)) {
+        const hearsLeader = this.config.checkQuorum && this.lead !== noMemberId && this.electionElapsed < this.config.electionTicks;
+        if (hearsLeader && !isLeaderTransferContext(m.context)) {
           this.config.log.info(
-            `${this.#voteText('ignored', m)} at term ${this.term}: lease is not expired (remaining ticks: ${this.config.electionTicks - this.electionElapsed})`,
+            `${this.#describeVote('ignored', m)} at term ${this.term}: lease is not expired (remaining ticks: ${this.config.electionTicks - this.electionElapsed})`,
           );
           return false;
         }
         // A pre-vote concerns a term that no member has entered yet.
-        if (m.type === MessageType.MsgVote) this.#follow(m, noMember);
+        if (m.type === MessageType.MsgVote) this.#follow(m, noMemberId);
         return true;
       }
       case MessageType.MsgPreVoteResp:
         // A granted pre-vote has the term in which this member would campaign; a refused one has
         // the term of the member that refuses.
-        if (m.reject) this.#follow(m, noMember);
+        if (m.reject) this.#follow(m, noMemberId);
         return true;
       case MessageType.MsgApp:
       case MessageType.MsgHeartbeat:
@@ -228,7 +228,7 @@ export class Raft {
         this.#follow(m, m.from);
         return true;
       default:
-        this.#follow(m, noMember);
+        this.#follow(m, noMemberId);
         return true;
     }
   }
@@ -237,43 +237,43 @@ export class Raft {
   #follow(m: Message, lead: MemberId): void {
     const from = m.from.toString(16);
     this.config.log.info(
-      `${this.name} [term: ${this.term}] received a ${typeName(m.type)} message with higher term from ${from} [term: ${m.term}]`,
+      `${this.name} [term: ${this.term}] received a ${messageTypeName(m.type)} message with higher term from ${from} [term: ${m.term}]`,
     );
     this.becomeFollower(m.term, lead);
   }
 
   /** The log text for the answer to a vote request. */
-  #voteText(done: string, m: Message): string {
+  #describeVote(done: string, m: Message): string {
     const own = `${this.logEnd.slice(0, -1)}, vote: ${this.vote.toString(16)}]`;
     const link = done === 'cast' ? 'for' : 'from';
-    return `${this.name} ${own} ${done} ${typeName(m.type)} ${link} ${m.from.toString(16)} [logterm: ${m.logTerm}, index: ${m.index}]`;
+    return `${this.name} ${own} ${done} ${messageTypeName(m.type)} ${link} ${m.from.toString(16)} [logterm: ${m.logTerm}, index: ${m.index}]`;
   }
 
-  #answerOldTerm(m: Message): void {
+  #respondToStaleTerm(m: Message): void {
     const fromLeader = m.type === MessageType.MsgHeartbeat || m.type === MessageType.MsgApp;
     if (fromLeader && (this.config.checkQuorum || this.config.preVote)) {
       // The others hear from this leader and ignore our campaigns, so without a response we would
       // stay in our higher term forever. The term in this response makes the leader step down, and
       // the next one is elected in a higher term.
-      this.sendAfterAppend(newMessage(MessageType.MsgAppResp, m.from));
+      this.sendAfterAppend(newRaftMessage(MessageType.MsgAppResp, m.from));
     } else if (m.type === MessageType.MsgPreVote) {
       // Answer with a refusal, so that a candidate with an older term learns ours. Needed while
       // members without pre-vote exist.
-      this.config.log.info(`${this.#voteText('rejected', m)} at term ${this.term}`);
-      const answer = newMessage(MessageType.MsgPreVoteResp, m.from);
+      this.config.log.info(`${this.#describeVote('rejected', m)} at term ${this.term}`);
+      const answer = newRaftMessage(MessageType.MsgPreVoteResp, m.from);
       answer.reject = true;
       this.sendAfterAppend(answer);
     }
   }
 
-  #answerCandidate(m: Message): void {
+  #handleVoteRequest(m: Message): void {
     // A learner responds, too: it may have been promoted in a configuration change that it has not
     // received yet.
     const isPre = m.type === MessageType.MsgPreVote;
-    const free = this.vote === m.from || (this.vote === noMember && this.lead === noMember) || (isPre && m.term > this.term);
+    const free = this.vote === m.from || (this.vote === noMemberId && this.lead === noMemberId) || (isPre && m.term > this.term);
     const grant = free && this.log.isUpToDate(m.logTerm, m.index);
-    this.config.log.info(`${this.#voteText(grant ? 'cast' : 'rejected', m)} at term ${this.term}`);
-    const answer = newMessage(isPre ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, m.from);
+    this.config.log.info(`${this.#describeVote(grant ? 'cast' : 'rejected', m)} at term ${this.term}`);
+    const answer = newRaftMessage(isPre ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp, m.from);
     answer.term = grant ? m.term : this.term;
     answer.reject = !grant;
     this.sendAfterAppend(answer);
@@ -301,8 +301,8 @@ export class Raft {
   }
 
   #address(m: Message): void {
-    invariant(m.to !== this.id && m.to !== noMember, 'messages go to other members', { type: m.type });
-    if (m.from === noMember) m.from = this.id;
+    invariant(m.to !== this.id && m.to !== noMemberId, 'messages go to other members', { type: m.type });
+    if (m.from === noMemberId) m.from = this.id;
     if (m.term === 0 && m.type !== MessageType.MsgProp && m.type !== MessageType.MsgReadIndex) m.term = this.term;
   }
 
@@ -338,7 +338,7 @@ export class Raft {
   becomePreCandidate(): void {
     invariant(this.state !== StateType.Leader, 'a leader does not campaign');
     this.tracker.clearVotes();
-    this.lead = noMember;
+    this.lead = noMemberId;
     this.state = StateType.PreCandidate;
     this.config.log.info(`${this.name} became pre-candidate at term ${this.term}`);
   }
@@ -364,16 +364,16 @@ export class Raft {
   #startTerm(term: number): void {
     if (this.term !== term) {
       this.term = term;
-      this.vote = noMember;
+      this.vote = noMemberId;
     }
-    this.lead = noMember;
+    this.lead = noMemberId;
     this.electionElapsed = 0;
     this.heartbeatElapsed = 0;
     this.randomizedElectionTicks = this.config.electionTicks + (this.config.random.u32() % this.config.electionTicks);
     this.selfVotePending = false;
     this.toldIndex = 0;
     this.campaignWhenApplied = false;
-    this.leadTransferee = noMember;
+    this.leadTransferee = noMemberId;
     this.pendingConfIndex = 0;
     this.isLeaving = false;
     this.heldChange = 0;
@@ -401,13 +401,13 @@ export class Raft {
     const released = this.heldChange !== 0 && this.log.durableCommit >= this.heldChange;
     if (released) this.heldChange = this.log.firstChange(this.log.durableCommit + 1, this.log.committed);
     const own = this.tracker.get(this.id);
-    if (own !== undefined && own.acknowledged(this.log.stable) && raiseCommit(this)) this.committedMore();
+    if (own !== undefined && own.acknowledged(this.log.stable) && maybeAdvanceCommit(this)) this.onCommitAdvanced();
     else if (released) broadcastCommit(this);
   }
 
   /** Called when the leader's commit index has increased. */
-  committedMore(): void {
-    releaseReads(this);
+  onCommitAdvanced(): void {
+    releaseConfirmedReads(this);
     broadcastCommit(this);
   }
 
@@ -418,20 +418,20 @@ export class Raft {
   }
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
-    const changed = applyChange(this.tracker.config, asV2(change));
+    const changed = applyChangeToConfig(this.tracker.config, toConfChangeV2(change));
     if (changed.config === undefined) this.config.log.warn(`${this.name} ignored a committed configuration change: ${changed.refused}`);
     else if (changed.config !== this.tracker.config) this.switchConfig(changed.config);
     return this.tracker.confState();
   }
 
-  switchConfig(config: Config): void {
+  switchConfig(config: MembershipConfig): void {
     const knewLead = this.tracker.get(this.lead) !== undefined;
     this.tracker.adopt(config, this.log.lastIndex);
     this.config.log.info(`${this.name} switched to configuration ${describe(this.tracker.confState())}`);
     if (this.state !== StateType.Leader) {
       // Forget a leader that was removed, since it accepts no proposals. They then wait for the
       // next leader.
-      if (knewLead && this.tracker.get(this.lead) === undefined) this.lead = noMember;
+      if (knewLead && this.tracker.get(this.lead) === undefined) this.lead = noMemberId;
       return;
     }
     const own = this.tracker.get(this.id);
@@ -441,15 +441,15 @@ export class Raft {
     }
     // With a smaller quorum, more entries may be committed now. A new member should get the log at
     // once.
-    if (raiseCommit(this)) this.committedMore();
+    if (maybeAdvanceCommit(this)) this.onCommitAdvanced();
     else for (const member of this.tracker.members) if (member.id !== this.id) sendAppendTo(this, member, false);
-    if (this.leadTransferee !== noMember && !this.tracker.isVoter(this.leadTransferee)) this.leadTransferee = noMember;
+    if (this.leadTransferee !== noMemberId && !this.tracker.isVoter(this.leadTransferee)) this.leadTransferee = noMemberId;
     // Waiting reads may be confirmed by the new quorum.
-    releaseReads(this);
-    if (this.isLeaving) handOver(this);
+    releaseConfirmedReads(this);
+    if (this.isLeaving) handOffLeadership(this);
   }
 
-  #ends(): string {
+  #describeLogState(): string {
     return `[commit: ${this.log.committed}, lastindex: ${this.log.lastIndex}, lastterm: ${this.log.lastTerm}]`;
   }
 
@@ -457,7 +457,7 @@ export class Raft {
   restoreSnapshot(snapshot: Snapshot, index: number, term: number): boolean {
     const confState = snapshot.metadata?.confState;
     if (index <= this.log.committed || confState === undefined) return false;
-    const restored = restoreConfig(confState);
+    const restored = configFromConfState(confState);
     if (restored.config === undefined) {
       this.config.log.warn(`${this.name} ignored a snapshot at ${index} with a bad configuration: ${restored.refused}`);
       return false;
@@ -469,13 +469,13 @@ export class Raft {
     }
     if (this.log.matches(index, term)) {
       // The log already contains all of it; only the commit index was behind.
-      this.config.log.info(`${this.name} ${this.#ends()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
+      this.config.log.info(`${this.name} ${this.#describeLogState()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
       this.log.commitTo(index);
       return false;
     }
     this.log.restore(snapshot, index, term);
     this.switchConfig(c);
-    this.config.log.info(`${this.name} ${this.#ends()} restored snapshot [index: ${index}, term: ${term}]`);
+    this.config.log.info(`${this.name} ${this.#describeLogState()} restored snapshot [index: ${index}, term: ${term}]`);
     return true;
   }
 }

@@ -17,13 +17,13 @@ import {
   type SoftState,
   type StepResult,
 } from './machine.ts';
-import { newMessage } from './message.ts';
+import { newRaftMessage } from './message.ts';
 import { Raft } from './raft.ts';
-import { proposeData, proposeEntries, takeRead } from './step-leader.ts';
+import { proposeLocalData, proposeEntries, handleReadIndex } from './step-leader.ts';
 import {
   EntryType,
   MessageType,
-  noMember,
+  noMemberId,
   type ConfChange,
   type ConfChangeV2,
   type ConfState,
@@ -40,7 +40,7 @@ export class RawNode implements RaftMachine {
   readonly #raft: Raft;
   #lastToken = 0;
   #hardState: HardState;
-  #softState: SoftState = { lead: noMember, state: StateType.Follower };
+  #softState: SoftState = { lead: noMemberId, state: StateType.Follower };
   /** Votes of this member that are being written to the WAL. */
   readonly #votes: { readonly token: number; readonly term: number }[] = [];
 
@@ -68,9 +68,9 @@ export class RawNode implements RaftMachine {
 
   proposeBatch(data: readonly Uint8Array[]): StepResult {
     const r = this.#raft;
-    if (r.state === StateType.Leader) return proposeData(r, data);
+    if (r.state === StateType.Leader) return proposeLocalData(r, data);
     if (data.length === 0) return 'dropped';
-    return this.#ask(MessageType.MsgProp, data.map(normalEntry));
+    return this.#stepRequest(MessageType.MsgProp, data.map(normalEntry));
   }
 
   proposeConfChange(change: ConfChange | ConfChangeV2): StepResult {
@@ -82,7 +82,7 @@ export class RawNode implements RaftMachine {
       Data: isV2 ? encodeConfChangeV2(change) : encodeConfChange(change),
     };
     const r = this.#raft;
-    return r.state === StateType.Leader ? proposeEntries(r, [entry]) : this.#ask(MessageType.MsgProp, [entry]);
+    return r.state === StateType.Leader ? proposeEntries(r, [entry]) : this.#stepRequest(MessageType.MsgProp, [entry]);
   }
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
@@ -91,22 +91,22 @@ export class RawNode implements RaftMachine {
 
   readIndex(context: Uint8Array): StepResult {
     const r = this.#raft;
-    if (r.state === StateType.Leader) return takeRead(r, { from: r.id, context });
-    return this.#ask(MessageType.MsgReadIndex, [normalEntry(context)]);
+    if (r.state === StateType.Leader) return handleReadIndex(r, { from: r.id, context });
+    return this.#stepRequest(MessageType.MsgReadIndex, [normalEntry(context)]);
   }
 
   transferLeader(to: MemberId): void {
-    const m = newMessage(MessageType.MsgTransferLeader, this.#raft.id);
+    const m = newRaftMessage(MessageType.MsgTransferLeader, this.#raft.id);
     // In this message, `from` is the member that should become the leader.
     m.from = to;
-    this.#raft.stepOwn(m);
+    this.#raft.stepLocal(m);
   }
 
   forgetLeader(): void {
     const r = this.#raft;
-    if (r.state !== StateType.Follower || r.lead === noMember) return;
+    if (r.state !== StateType.Follower || r.lead === noMemberId) return;
     r.config.log.info(`${r.name} forgetting leader ${r.lead.toString(16)} at term ${r.term}`);
-    r.lead = noMember;
+    r.lead = noMemberId;
   }
 
   reportUnreachable(id: MemberId): void {
@@ -130,7 +130,7 @@ export class RawNode implements RaftMachine {
     return (
       r.messages.length > 0 ||
       r.log.hasUnwritten ||
-      r.log.hasCommitted(r.openCommit) ||
+      r.log.hasCommitted(r.announceableCommit) ||
       r.messagesAfterAppend.length > 0 ||
       r.readStates.length > 0 ||
       r.log.committed !== this.#hardState.commit ||
@@ -155,7 +155,7 @@ export class RawNode implements RaftMachine {
       hardState,
       entries,
       snapshot,
-      committedEntries: r.log.takeCommitted(r.openCommit),
+      committedEntries: r.log.takeCommitted(r.announceableCommit),
       messages: r.messages.length === 0 ? none : r.messages,
       messagesAfterAppend: r.messagesAfterAppend.length === 0 ? none : r.messagesAfterAppend,
       readStates: r.readStates.length === 0 ? none : r.readStates,
@@ -260,10 +260,10 @@ export class RawNode implements RaftMachine {
   }
 
   /** Sends a request of this member to the leader. */
-  #ask(type: MessageType, entries: Entry[]): StepResult {
-    const m = newMessage(type, this.#raft.id);
+  #stepRequest(type: MessageType, entries: Entry[]): StepResult {
+    const m = newRaftMessage(type, this.#raft.id);
     m.entries = entries;
-    return this.#raft.stepOwn(m);
+    return this.#raft.stepLocal(m);
   }
 
   #follower(id: MemberId): ReturnType<Raft['tracker']['get']> {
@@ -289,8 +289,8 @@ export class RawNode implements RaftMachine {
   #logLeader(before: MemberId): void {
     const { name, lead, term, config } = this.#raft;
     const [old, now] = [before.toString(16), lead.toString(16)];
-    if (before === noMember) config.log.info(`raft.node: ${name} elected leader ${now} at term ${term}`);
-    else if (lead === noMember) config.log.info(`raft.node: ${name} lost leader ${old} at term ${term}`);
+    if (before === noMemberId) config.log.info(`raft.node: ${name} elected leader ${now} at term ${term}`);
+    else if (lead === noMemberId) config.log.info(`raft.node: ${name} lost leader ${old} at term ${term}`);
     else config.log.info(`raft.node: ${name} changed leader from ${old} to ${now} at term ${term}`);
   }
 }

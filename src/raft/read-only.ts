@@ -13,34 +13,34 @@ import type { MemberId } from './types.ts';
  * Maximum number of requests that wait for a round, or for the first commit of the term. Further
  * ones are dropped, and their senders repeat them.
  */
-export const readRequestsMax = 4096;
+export const pendingReadIndexMax = 4096;
 
-export interface ReadRequest {
+export interface ReadIndexRequest {
   /** The follower that forwarded the request, or this member. */
   readonly from: MemberId;
   readonly context: Uint8Array;
 }
 
-export interface AnsweredRead extends ReadRequest {
+export interface ReadIndexResult extends ReadIndexRequest {
   readonly index: number;
 }
 
-export interface PendingRead extends AnsweredRead {
+export interface PendingReadIndex extends ReadIndexResult {
   readonly sequence: number;
 }
 
-export class ReadOnly {
+export class ReadIndexQueue {
   #sequence = 0;
-  #pending: PendingRead[] = [];
-  readonly #answered = new Map<MemberId, number>();
+  #pending: PendingReadIndex[] = [];
+  readonly #acks = new Map<MemberId, number>();
 
   get size(): number {
     return this.#pending.length;
   }
 
   /** Returns false if the queue is full. */
-  add(request: ReadRequest, index: number): boolean {
-    if (this.#pending.length >= readRequestsMax) return false;
+  add(request: ReadIndexRequest, index: number): boolean {
+    if (this.#pending.length >= pendingReadIndexMax) return false;
     this.#sequence++;
     this.#pending.push({ from: request.from, context: request.context, index, sequence: this.#sequence });
     return true;
@@ -64,17 +64,17 @@ export class ReadOnly {
     if (context.length !== 8) return false;
     const sequence = Number(new DataView(context.buffer, context.byteOffset, 8).getBigUint64(0));
     if (sequence === 0 || sequence > this.#sequence) return false;
-    if (sequence > (this.#answered.get(id) ?? 0)) this.#answered.set(id, sequence);
+    if (sequence > (this.#acks.get(id) ?? 0)) this.#acks.set(id, sequence);
     return true;
   }
 
   /** The newest request number that `id` has answered; `self` has answered all. */
-  answeredBy(id: MemberId, self: MemberId): number {
-    return id === self ? this.#sequence : (this.#answered.get(id) ?? 0);
+  ackedSequence(id: MemberId, self: MemberId): number {
+    return id === self ? this.#sequence : (this.#acks.get(id) ?? 0);
   }
 
   /** Removes and returns the requests up to `sequence`, oldest first. */
-  confirm(sequence: number): readonly PendingRead[] {
+  confirm(sequence: number): readonly PendingReadIndex[] {
     let count = 0;
     while (count < this.#pending.length && (this.#pending[count]?.sequence ?? Infinity) <= sequence) count++;
     if (count === 0) return [];
@@ -84,6 +84,6 @@ export class ReadOnly {
   clear(): void {
     this.#sequence = 0;
     this.#pending = [];
-    this.#answered.clear();
+    this.#acks.clear();
   }
 }

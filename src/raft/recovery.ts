@@ -1,10 +1,10 @@
 /** Computes the state in which a member starts from the content of its disk. */
 import { isConfChangeEntry } from './confchange/codec.ts';
-import { restoreConfig } from './confchange/restore.ts';
-import type { Config } from './confchange/config.ts';
-import type { RaftLogStart } from './log.ts';
+import { configFromConfState } from './confchange/restore.ts';
+import type { MembershipConfig } from './confchange/config.ts';
+import type { RaftLogInitialState } from './log.ts';
 import type { RaftConfig } from './machine.ts';
-import { noMember, type Entry, type MemberId } from './types.ts';
+import { noMemberId, type Entry, type MemberId } from './types.ts';
 
 /**
  * The recovered state is inconsistent: committed or applied entries are missing. The member must
@@ -14,11 +14,11 @@ export class RaftStateError extends Error {
   readonly code = 'raft-state';
 }
 
-export interface RecoveredState {
+export interface RecoveredRaftState {
   readonly term: number;
   readonly vote: MemberId;
-  readonly config: Config;
-  readonly log: RaftLogStart;
+  readonly config: MembershipConfig;
+  readonly log: RaftLogInitialState;
 }
 
 /**
@@ -28,16 +28,16 @@ export interface RecoveredState {
  *
  * @throws RaftStateError if the log has a gap, or ends before what is committed or applied
  */
-export function recoveredState(config: RaftConfig): RecoveredState {
+export function recoverRaftState(config: RaftConfig): RecoveredRaftState {
   const { hardState, confState, snapshotIndex, snapshotTerm } = config.initial;
-  const entries = soundTail(config.initial.entries, snapshotIndex, snapshotTerm);
+  const entries = dropStaleTail(config.initial.entries, snapshotIndex, snapshotTerm);
   const last = entries[entries.length - 1];
   const lastIndex = last?.Index ?? snapshotIndex;
   const lastTerm = last?.Term ?? snapshotTerm;
   if (hardState.commit > lastIndex) throw new RaftStateError(`committed up to ${hardState.commit}, but the log ends at ${lastIndex}`);
   if (config.initial.applied > lastIndex)
     throw new RaftStateError(`applied up to ${config.initial.applied}, but the log ends at ${lastIndex}`);
-  const restored = restoreConfig(confState);
+  const restored = configFromConfState(confState);
   if (restored.config === undefined) throw new RaftStateError(`bad configuration: ${restored.refused}`);
   const applied = Math.max(config.initial.applied, snapshotIndex);
   const behind = hardState.term < lastTerm;
@@ -45,14 +45,14 @@ export function recoveredState(config: RaftConfig): RecoveredState {
   return {
     term: behind ? lastTerm : hardState.term,
     // This member cannot have voted in a term that it never recorded.
-    vote: behind ? noMember : hardState.vote,
+    vote: behind ? noMemberId : hardState.vote,
     config: restored.config,
     log: {
       entries,
       snapshotIndex,
       snapshotTerm,
       // Applied entries were always committed.
-      committed: Math.max(hardState.commit, applied, committedByChange(entries)),
+      committed: Math.max(hardState.commit, applied, commitImpliedByConfChange(entries)),
       applied,
       maxCommittedBytes: config.maxCommittedBytes,
     },
@@ -68,7 +68,7 @@ export function recoveredState(config: RaftConfig): RecoveredState {
  *
  * @returns the index of the last change but one, or 0
  */
-function committedByChange(entries: readonly Entry[]): number {
+function commitImpliedByConfChange(entries: readonly Entry[]): number {
   let changes = 0;
   for (let i = entries.length - 1; i >= 0; i--) {
     const entry = entries[i];
@@ -81,7 +81,7 @@ function committedByChange(entries: readonly Entry[]): number {
  * Removes entries after a snapshot whose term is older than the snapshot's. They are leftovers,
  * since terms never decrease in a leader's log.
  */
-function soundTail(entries: readonly Entry[], snapshotIndex: number, snapshotTerm: number): readonly Entry[] {
+function dropStaleTail(entries: readonly Entry[], snapshotIndex: number, snapshotTerm: number): readonly Entry[] {
   let index = snapshotIndex;
   let term = snapshotTerm;
   for (const entry of entries) {

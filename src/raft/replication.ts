@@ -1,6 +1,6 @@
 /** Replication: the leader sends entries to each member, and a follower adds them to its log. */
 import type { StepResult } from './machine.ts';
-import { newMessage } from './message.ts';
+import { newRaftMessage } from './message.ts';
 import type { Raft } from './raft.ts';
 import type { Progress } from './tracker/progress.ts';
 import { MessageType, type Entry, type Message } from './types.ts';
@@ -31,7 +31,7 @@ export function broadcastAppend(r: Raft): void {
 export function broadcastCommit(r: Raft): void {
   const members = r.tracker.members;
   if (members.length === 1) return;
-  for (const member of members) if (member.id !== r.id) sendAppendTo(r, member, member.canRaiseCommit(r.openCommit));
+  for (const member of members) if (member.id !== r.id) sendAppendTo(r, member, member.canRaiseCommit(r.announceableCommit));
 }
 
 /**
@@ -48,12 +48,12 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
   const bytesMax = to.state === 'probe' ? Math.min(probeBytesMax, maxSizePerMsgBytes) : maxSizePerMsgBytes;
   const entries: Entry[] = to.hasRoom ? r.log.slice(to.next, r.log.lastIndex + 1, bytesMax) : [];
   if (entries.length === 0 && !evenEmpty) return false;
-  const m = newMessage(MessageType.MsgApp, to.id);
+  const m = newRaftMessage(MessageType.MsgApp, to.id);
   m.index = to.next - 1;
   m.logTerm = logTerm;
   m.entries = entries;
-  m.commit = r.openCommit;
-  if (mayBeAhead(r)) r.sendAfterAppend(m);
+  m.commit = r.announceableCommit;
+  if (otherVoterMayGetAhead(r)) r.sendAfterAppend(m);
   else r.send(m);
   to.sent(entries.length);
   to.sentCommit = m.commit;
@@ -67,8 +67,8 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
  * log is shorter, so there could be no leader. After an entry of this term was applied, there is no
  * such entry.
  */
-function mayBeAhead(r: Raft): boolean {
-  return r.tracker.isPair && r.log.termAt(r.log.applied) !== r.term;
+function otherVoterMayGetAhead(r: Raft): boolean {
+  return r.tracker.hasTwoVoters && r.log.termAt(r.log.applied) !== r.term;
 }
 
 function sendSnapshotTo(r: Raft, to: Progress): boolean {
@@ -79,7 +79,7 @@ function sendSnapshotTo(r: Raft, to: Progress): boolean {
   // There is no snapshot, or our log does not continue from it: try again later.
   if (snapshot === undefined || meta === undefined || meta.index + 1 < r.log.firstIndex || meta.index > r.log.committed) return false;
   to.becomeSnapshot(meta.index);
-  const m = newMessage(MessageType.MsgSnap, to.id);
+  const m = newRaftMessage(MessageType.MsgSnap, to.id);
   m.snapshot = snapshot;
   r.send(m);
   r.config.log.info(`${r.name} sends a snapshot at index ${meta.index} to ${to.id.toString(16)}, its log begins at ${r.log.firstIndex}`);
@@ -90,10 +90,10 @@ export function broadcastHeartbeat(r: Raft): void {
   const context = r.reads.context();
   for (const member of r.tracker.members) {
     if (member.id === r.id) continue;
-    const m = newMessage(MessageType.MsgHeartbeat, member.id);
+    const m = newRaftMessage(MessageType.MsgHeartbeat, member.id);
     // Limit the commit index to the acknowledged entries. After them, the member's log may still
     // differ from ours.
-    m.commit = Math.min(member.match, r.openCommit);
+    m.commit = Math.min(member.match, r.announceableCommit);
     if (m.commit > member.sentCommit) member.sentCommit = m.commit;
     if (context !== undefined) m.context = context;
     r.send(m);
@@ -104,7 +104,7 @@ export function broadcastHeartbeat(r: Raft): void {
  * Raises the commit index to the highest index that a quorum has. Only entries of the current term
  * are committed by counting (thesis §3.6.2).
  */
-export function raiseCommit(r: Raft): boolean {
+export function maybeAdvanceCommit(r: Raft): boolean {
   const index = r.tracker.committedIndex();
   if (index <= r.log.committed || r.log.termAt(index) !== r.term) return false;
   if (r.heldChange === 0) r.heldChange = r.log.firstChange(r.log.committed + 1, index);
@@ -114,8 +114,8 @@ export function raiseCommit(r: Raft): boolean {
 
 // --- follower ------------------------------------------------------------------------------------
 
-export function takeAppend(r: Raft, m: Message): void {
-  const answer = newMessage(MessageType.MsgAppResp, m.from);
+export function handleAppendEntries(r: Raft, m: Message): void {
+  const answer = newRaftMessage(MessageType.MsgAppResp, m.from);
   if (m.index < r.log.committed) {
     // This is an old message, since our committed entries agree with every leader's.
     answer.index = r.log.committed;
@@ -140,7 +140,7 @@ export function takeAppend(r: Raft, m: Message): void {
   r.sendAfterAppend(answer);
 }
 
-export function takeHeartbeat(r: Raft, m: Message): StepResult {
+export function handleHeartbeat(r: Raft, m: Message): StepResult {
   // The commit index of a heartbeat never exceeds the entries that this member has acknowledged to
   // the leader (`broadcastHeartbeat`). If they are missing here, the log has lost them. The commit
   // index of a MsgApp may be higher, since that message can arrive early.
@@ -149,19 +149,19 @@ export function takeHeartbeat(r: Raft, m: Message): StepResult {
     return 'log-lost';
   }
   r.log.commitTo(m.commit);
-  const answer = newMessage(MessageType.MsgHeartbeatResp, m.from);
+  const answer = newRaftMessage(MessageType.MsgHeartbeatResp, m.from);
   answer.context = m.context;
   r.send(answer);
   return 'ok';
 }
 
-export function takeSnapshot(r: Raft, m: Message): void {
+export function handleSnapshotMessage(r: Raft, m: Message): void {
   const meta = m.snapshot?.metadata;
   if (m.snapshot === undefined || meta === undefined) return;
   const taken = r.restoreSnapshot(m.snapshot, meta.index, meta.term);
   const did = taken ? 'restored' : 'ignored';
   r.config.log.info(`${r.name} [commit: ${r.log.committed}] ${did} snapshot [index: ${meta.index}, term: ${meta.term}]`);
-  const answer = newMessage(MessageType.MsgAppResp, m.from);
+  const answer = newRaftMessage(MessageType.MsgAppResp, m.from);
   answer.index = taken ? r.log.lastIndex : r.log.committed;
   r.sendAfterAppend(answer);
 }

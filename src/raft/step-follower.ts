@@ -2,26 +2,26 @@
 import { startCampaign } from './election.ts';
 import type { StepResult } from './machine.ts';
 import type { Raft } from './raft.ts';
-import { takeAppend, takeHeartbeat, takeSnapshot } from './replication.ts';
-import { MessageType, noMember, type Message } from './types.ts';
+import { handleAppendEntries, handleHeartbeat, handleSnapshotMessage } from './replication.ts';
+import { MessageType, noMemberId, type Message } from './types.ts';
 
 export function stepFollower(r: Raft, m: Message): StepResult {
   switch (m.type) {
     case MessageType.MsgApp:
-      heard(r, m);
-      takeAppend(r, m);
+      recordLeaderContact(r, m);
+      handleAppendEntries(r, m);
       return 'ok';
     case MessageType.MsgHeartbeat:
-      heard(r, m);
-      return takeHeartbeat(r, m);
+      recordLeaderContact(r, m);
+      return handleHeartbeat(r, m);
     case MessageType.MsgSnap:
-      heard(r, m);
-      takeSnapshot(r, m);
+      recordLeaderContact(r, m);
+      handleSnapshotMessage(r, m);
       return 'ok';
     case MessageType.MsgProp:
     case MessageType.MsgReadIndex:
     case MessageType.MsgTransferLeader:
-      return forward(r, m);
+      return forwardToLeader(r, m);
     case MessageType.MsgReadIndexResp: {
       const request = m.entries[0];
       if (m.entries.length !== 1 || request === undefined) return 'dropped';
@@ -39,7 +39,7 @@ export function stepFollower(r: Raft, m: Message): StepResult {
   }
 }
 
-function heard(r: Raft, m: Message): void {
+function recordLeaderContact(r: Raft, m: Message): void {
   r.electionElapsed = 0;
   r.lead = m.from;
 }
@@ -49,8 +49,8 @@ function heard(r: Raft, m: Message): void {
  * original sender if that has become the leader meanwhile. It never circulates: a member that knows
  * the leader of a term is in that term, and a leader learns of another leader only in a later term.
  */
-function forward(r: Raft, m: Message): StepResult {
-  if (r.lead === noMember) return 'dropped';
+function forwardToLeader(r: Raft, m: Message): StepResult {
+  if (r.lead === noMemberId) return 'dropped';
   if (m.type === MessageType.MsgProp) r.send({ ...m, from: r.id, to: r.lead });
   else if (r.lead === m.from) return 'dropped';
   else r.send({ ...m, to: r.lead });

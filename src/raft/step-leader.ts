@@ -1,30 +1,30 @@
 /** Handles messages of the current term in the leader. */
 import { emptyBytes } from '../base/bytes.ts';
-import { changeOf, isConfChangeEntry } from './confchange/codec.ts';
-import { applyChange } from './confchange/changer.ts';
+import { decodeConfChangeEntry, isConfChangeEntry } from './confchange/codec.ts';
+import { applyChangeToConfig } from './confchange/changer.ts';
 import type { StepResult } from './machine.ts';
-import { newMessage } from './message.ts';
+import { newRaftMessage } from './message.ts';
 import type { Raft } from './raft.ts';
-import { readRequestsMax, type AnsweredRead, type ReadRequest } from './read-only.ts';
-import { broadcastAppend, broadcastHeartbeat, raiseCommit, sendAppendTo } from './replication.ts';
+import { pendingReadIndexMax, type ReadIndexResult, type ReadIndexRequest } from './read-only.ts';
+import { broadcastAppend, broadcastHeartbeat, maybeAdvanceCommit, sendAppendTo } from './replication.ts';
 import type { Progress } from './tracker/progress.ts';
-import { EntryType, MessageType, noMember, type ConfChangeV2, type Entry, type Message } from './types.ts';
+import { EntryType, MessageType, noMemberId, type ConfChangeV2, type Entry, type Message } from './types.ts';
 
 export function stepLeader(r: Raft, m: Message): StepResult {
   if (m.type === MessageType.MsgProp) return proposeEntries(r, m.entries);
   if (m.type === MessageType.MsgReadIndex) {
     const request = m.entries[0];
     if (m.entries.length !== 1 || request === undefined) return 'dropped';
-    return takeRead(r, { from: m.from === noMember ? r.id : m.from, context: request.Data });
+    return handleReadIndex(r, { from: m.from === noMemberId ? r.id : m.from, context: request.Data });
   }
   const member = r.tracker.get(m.from);
   if (member === undefined) return 'dropped';
   switch (m.type) {
     case MessageType.MsgAppResp:
       member.recentActive = true;
-      return m.reject ? takeReject(r, member, m) : takeAck(r, member, m);
+      return m.reject ? handleAppendReject(r, member, m) : handleAppendAck(r, member, m);
     case MessageType.MsgHeartbeatResp:
-      takeHeartbeatResponse(r, member, m);
+      handleHeartbeatResponse(r, member, m);
       return 'ok';
     case MessageType.MsgTransferLeader:
       return startTransfer(r, member);
@@ -49,7 +49,7 @@ export function proposeEntries(r: Raft, proposed: readonly Entry[]): StepResult 
 }
 
 /** Adds normal entries that were proposed on this member. */
-export function proposeData(r: Raft, data: readonly Uint8Array[]): StepResult {
+export function proposeLocalData(r: Raft, data: readonly Uint8Array[]): StepResult {
   if (data.length === 0 || !mayPropose(r)) return 'dropped';
   for (let i = 0; i < data.length; i++) r.log.push(EntryType.EntryNormal, r.term, data[i] ?? emptyBytes);
   broadcastAppend(r);
@@ -57,7 +57,7 @@ export function proposeData(r: Raft, data: readonly Uint8Array[]): StepResult {
 }
 
 function mayPropose(r: Raft): boolean {
-  return !r.isLeaving && r.leadTransferee === noMember;
+  return !r.isLeaving && r.leadTransferee === noMemberId;
 }
 
 /**
@@ -65,8 +65,8 @@ function mayPropose(r: Raft): boolean {
  * stay the same.
  */
 function pushConfChange(r: Raft, entry: Entry): void {
-  const change = changeOf(entry);
-  const refused = change === undefined ? 'it cannot be read' : refusal(r, change);
+  const change = decodeConfChangeEntry(entry);
+  const refused = change === undefined ? 'it cannot be read' : confChangeRefusal(r, change);
   if (refused === undefined) {
     r.pendingConfIndex = r.log.lastIndex + 1;
     r.log.push(entry.Type, r.term, entry.Data);
@@ -76,10 +76,10 @@ function pushConfChange(r: Raft, entry: Entry): void {
   r.log.push(EntryType.EntryNormal, r.term, emptyBytes);
 }
 
-function refusal(r: Raft, change: ConfChangeV2): string | undefined {
+function confChangeRefusal(r: Raft, change: ConfChangeV2): string | undefined {
   if (r.pendingConfIndex > r.log.applied) return `the one at ${r.pendingConfIndex} may be unapplied, applied is ${r.log.applied}`;
   // No other change is pending, so this will still be the configuration when the change is applied.
-  return applyChange(r.tracker.config, change).refused;
+  return applyChangeToConfig(r.tracker.config, change).refused;
 }
 
 function isKnownType(type: number): boolean {
@@ -98,7 +98,7 @@ export function leaveJointIfDue(r: Raft): void {
 
 // --- answers to MsgApp ---------------------------------------------------------------------------
 
-function takeReject(r: Raft, member: Progress, m: Message): StepResult {
+function handleAppendReject(r: Raft, member: Progress, m: Message): StepResult {
   // The follower's hint skips its entries of too high a term, and ours skips entries above the
   // hint's term. Together they need at most one round per term.
   const hint = m.logTerm > 0 ? r.log.lastWithTermUpTo(m.rejectHint, m.logTerm).index : m.rejectHint;
@@ -108,7 +108,7 @@ function takeReject(r: Raft, member: Progress, m: Message): StepResult {
   return 'ok';
 }
 
-function takeAck(r: Raft, member: Progress, m: Message): StepResult {
+function handleAppendAck(r: Raft, member: Progress, m: Message): StepResult {
   // A follower cannot have entries that we never sent.
   if (m.index > r.log.lastIndex) return 'dropped';
   // An answer to a probe ends the probing even if it brings nothing new.
@@ -119,37 +119,37 @@ function takeAck(r: Raft, member: Progress, m: Message): StepResult {
   // In the snapshot state, any acknowledgement is sufficient if our log continues from its index.
   // It may refer to this snapshot, to another one, or to entries.
   else if (member.match + 1 >= r.log.firstIndex) member.becomeReplicate();
-  if (raiseCommit(r)) r.committedMore();
-  else if (member.canRaiseCommit(r.openCommit)) sendAppendTo(r, member, true);
+  if (maybeAdvanceCommit(r)) r.onCommitAdvanced();
+  else if (member.canRaiseCommit(r.announceableCommit)) sendAppendTo(r, member, true);
   // The acknowledgement has made room, so send more.
   while (sendAppendTo(r, member, false));
   if (member.id === r.leadTransferee && member.match === r.log.lastIndex) {
     r.config.log.info(`${r.name} sent MsgTimeoutNow to ${member.id.toString(16)} after received MsgAppResp`);
     sendTimeoutNow(r, member);
   }
-  if (r.isLeaving) handOver(r);
+  if (r.isLeaving) handOffLeadership(r);
   return 'ok';
 }
 
-function takeHeartbeatResponse(r: Raft, member: Progress, m: Message): void {
+function handleHeartbeatResponse(r: Raft, member: Progress, m: Message): void {
   member.recentActive = true;
   member.paused = false;
   // All unacknowledged messages may be lost, which an empty MsgApp reveals. A probe must be
   // answered before more entries are sent.
   if (member.match < r.log.lastIndex || member.state === 'probe') sendAppendTo(r, member, true);
-  if (m.context.length > 0 && r.reads.answered(member.id, m.context)) releaseReads(r);
+  if (m.context.length > 0 && r.reads.answered(member.id, m.context)) releaseConfirmedReads(r);
 }
 
 // --- reads ---------------------------------------------------------------------------------------
 
-export function takeRead(r: Raft, request: ReadRequest): StepResult {
+export function handleReadIndex(r: Raft, request: ReadIndexRequest): StepResult {
   if (!r.hasCommittedInTerm) {
-    if (r.earlyReads.length >= readRequestsMax) return 'dropped';
+    if (r.earlyReads.length >= pendingReadIndexMax) return 'dropped';
     r.earlyReads.push(request);
     return 'ok';
   }
   if (r.tracker.isSingleVoter) {
-    answerRead(r, { from: request.from, context: request.context, index: r.log.committed });
+    respondToReadIndex(r, { from: request.from, context: request.context, index: r.log.committed });
     return 'ok';
   }
   if (!r.reads.add(request, r.log.committed)) return 'dropped';
@@ -158,23 +158,23 @@ export function takeRead(r: Raft, request: ReadRequest): StepResult {
 }
 
 /** Answers the confirmed reads, and starts those that waited for the first commit of the term. */
-export function releaseReads(r: Raft): void {
+export function releaseConfirmedReads(r: Raft): void {
   if (r.earlyReads.length > 0 && r.hasCommittedInTerm) {
     const early = r.earlyReads;
     r.earlyReads = [];
-    for (const request of early) takeRead(r, request);
+    for (const request of early) handleReadIndex(r, request);
   }
   if (r.reads.size === 0) return;
-  const confirmed = r.tracker.quorumIndex((member) => r.reads.answeredBy(member.id, r.id));
-  for (const read of r.reads.confirm(confirmed)) answerRead(r, read);
+  const confirmed = r.tracker.quorumIndex((member) => r.reads.ackedSequence(member.id, r.id));
+  for (const read of r.reads.confirm(confirmed)) respondToReadIndex(r, read);
 }
 
-function answerRead(r: Raft, read: AnsweredRead): void {
+function respondToReadIndex(r: Raft, read: ReadIndexResult): void {
   if (read.from === r.id) {
     r.readStates.push({ index: read.index, context: read.context });
     return;
   }
-  const m = newMessage(MessageType.MsgReadIndexResp, read.from);
+  const m = newRaftMessage(MessageType.MsgReadIndexResp, read.from);
   m.index = read.index;
   m.entries = [{ Type: EntryType.EntryNormal, Term: 0, Index: 0, Data: read.context }];
   r.send(m);
@@ -188,18 +188,18 @@ function answerRead(r: Raft, read: AnsweredRead): void {
  * elect a new leader only one or two election timeouts after this one has stopped. (etcd's leader
  * steps down silently.) A late or lost message does no harm, since it is valid only in this term.
  */
-export function checkQuorumNow(r: Raft): void {
+export function stepDownIfQuorumInactive(r: Raft): void {
   const active = r.tracker.isQuorumActive();
   for (const member of r.tracker.members) if (member.id !== r.id) member.recentActive = false;
   if (active) return;
   r.config.log.warn(`${r.name} stepped down to follower since quorum is not active`);
-  const heir = likeliestHeir(r);
+  const heir = mostUpToDateVoter(r);
   if (heir !== undefined) sendTimeoutNow(r, heir);
-  r.becomeFollower(r.term, noMember);
+  r.becomeFollower(r.term, noMemberId);
 }
 
 /** The voter with the longest known log, which the others are most likely to elect. */
-function likeliestHeir(r: Raft): Progress | undefined {
+function mostUpToDateVoter(r: Raft): Progress | undefined {
   let heir: Progress | undefined;
   for (const member of r.tracker.members) {
     if (member.id === r.id || !r.tracker.isVoter(member.id)) continue;
@@ -213,11 +213,11 @@ function likeliestHeir(r: Raft): Progress | undefined {
  * voter to campaign. If it stepped down earlier, its longer log could make it refuse every
  * candidate, although it cannot win an election itself.
  */
-export function handOver(r: Raft): void {
+export function handOffLeadership(r: Raft): void {
   const heir = r.tracker.members.find((m) => m.id !== r.id && r.tracker.config.voters.has(m.id) && m.match === r.log.lastIndex);
   if (heir === undefined) return;
   sendTimeoutNow(r, heir);
-  r.becomeFollower(r.term, noMember);
+  r.becomeFollower(r.term, noMemberId);
 }
 
 function startTransfer(r: Raft, to: Progress): StepResult {
@@ -229,7 +229,7 @@ function startTransfer(r: Raft, to: Progress): StepResult {
   }
   // A new request replaces an earlier one. The transfer should be done within an election timeout
   // from now.
-  if (r.leadTransferee !== noMember) {
+  if (r.leadTransferee !== noMemberId) {
     r.config.log.info(`${r.name} [term ${r.term}] abort previous transferring leadership to ${r.leadTransferee.toString(16)}`);
   }
   r.config.log.info(`${r.name} [term ${r.term}] starts to transfer leadership to ${name}`);
@@ -243,5 +243,5 @@ function startTransfer(r: Raft, to: Progress): StepResult {
 }
 
 function sendTimeoutNow(r: Raft, to: Progress): void {
-  r.send(newMessage(MessageType.MsgTimeoutNow, to.id));
+  r.send(newRaftMessage(MessageType.MsgTimeoutNow, to.id));
 }

@@ -6,7 +6,7 @@
 
 export type MemberId = bigint;
 /** The id that stands for "no member". */
-export const noMember: MemberId = 0n;
+export const noMemberId: MemberId = 0n;
 
 export const EntryType = { EntryNormal: 0, EntryConfChange: 1, EntryConfChangeV2: 2 } as const;
 export type EntryType = number;

@@ -9,18 +9,18 @@
  */
 import { resolve } from 'node:path';
 import { Client } from '../client/client.ts';
-import { checkOptions, type Known } from '../client/known-options.ts';
+import { validateOptions, type OptionSchema } from '../client/known-options.ts';
 import { MemoryDisk } from '../base/memory-disk.ts';
 import { type Log, silentLog } from '../base/log.ts';
-import { spareAddresses } from '../host/address-space.ts';
+import { conserveAddressSpace } from '../host/address-space.ts';
 import { openAuditFile } from '../host/audit-file.ts';
-import { createLog, type HostLog, type LogLevel, openSink, type Sink } from '../host/log.ts';
+import { createLog, type HostLog, type LogLevel, openLogSink, type LogSink } from '../host/log.ts';
 import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/real-disk.ts';
-import { indexBuilder, storeBuilder } from '../host/store-builder.ts';
-import { DataDirBusy } from './bootstrap/data-dir.ts';
+import { createIndexBuilder, createStoreBuilder } from '../host/store-builder.ts';
+import { DataDirLockedError } from './bootstrap/data-dir.ts';
 import { type RunningServer, startServer } from './server.ts';
-import { embeddedConfig, embeddedOptions } from './start/embedded.ts';
+import { buildEmbeddedConfig, embeddedServerOptions } from './start/embedded.ts';
 import type { Channel } from '../wire/channel.ts';
 
 /** The options of `startMember`. */
@@ -68,7 +68,7 @@ export interface EmbeddedMember {
  * Data directories in use by this process. Opening one twice probably means that `close` was
  * forgotten.
  */
-const openHere = new Set<string>();
+const openDataDirs = new Set<string>();
 
 /** @throws TypeError */
 function listenUrl(listen: unknown): string {
@@ -87,7 +87,7 @@ const knownOptions = {
   flags: true,
   log: true,
   onFatal: true,
-} satisfies Known<StartMemberOptions>;
+} satisfies OptionSchema<StartMemberOptions>;
 
 /**
  * Starts a member in this process; resolves once it serves.
@@ -99,30 +99,30 @@ const knownOptions = {
  * @throws the reason why it cannot start
  */
 export async function startMember(options: StartMemberOptions = {}): Promise<EmbeddedMember> {
-  checkOptions(options, knownOptions, 'startMember');
+  validateOptions(options, knownOptions, 'startMember');
   const { name = 'embedded', dataDir, flags } = options;
-  const config = embeddedConfig({ name, url: listenUrl(options.listen), dataDir, flags });
+  const config = buildEmbeddedConfig({ name, url: listenUrl(options.listen), dataDir, flags });
 
-  spareAddresses();
+  conserveAddressSpace();
   const clock = new RealClock();
   const disk = options.dataDir === undefined ? new MemoryDisk(clock) : new RealDisk({ unsafeNoFsync: config.unsafeNoFsync });
   const hostLog: HostLog | undefined =
     options.log === undefined
       ? undefined
-      : createLog({ level: options.log.level ?? 'info', format: 'json', sinks: [openSink(options.log.output ?? 'stderr')] });
+      : createLog({ level: options.log.level ?? 'info', format: 'json', sinks: [openLogSink(options.log.output ?? 'stderr')] });
   const log: Log = hostLog ?? silentLog;
   // The member's own timers do not keep the process alive, so keep it alive while somebody waits
   // for the start.
   const alive = setInterval(() => {}, 1 << 30);
   let server: RunningServer;
-  let audit: Sink | undefined;
+  let audit: LogSink | undefined;
   try {
     if (config.audit !== undefined) audit = openAuditFile(config.audit, log);
     server = await startServer({
-      ...embeddedOptions(config, clock),
+      ...embeddedServerOptions(config, clock),
       disk,
       log,
-      ...(options.dataDir === undefined ? {} : { buildStore: storeBuilder(config), buildIndex: indexBuilder(config) }),
+      ...(options.dataDir === undefined ? {} : { buildStore: createStoreBuilder(config), buildIndex: createIndexBuilder(config) }),
       auditSink: audit,
       listen: options.listen !== undefined && options.listen !== false,
       onFatal:
@@ -135,13 +135,13 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
     clearInterval(alive);
     audit?.close();
     hostLog?.close();
-    if (error instanceof DataDirBusy && openHere.has(resolve(config.dataDir)))
-      throw new DataDirBusy(`the data directory ${config.dataDir} is in use by a member of this process: close() it first`, {
+    if (error instanceof DataDirLockedError && openDataDirs.has(resolve(config.dataDir)))
+      throw new DataDirLockedError(`the data directory ${config.dataDir} is in use by a member of this process: close() it first`, {
         cause: error,
       });
     throw error;
   }
-  if (options.dataDir !== undefined) openHere.add(resolve(config.dataDir));
+  if (options.dataDir !== undefined) openDataDirs.add(resolve(config.dataDir));
   const client = new Client({ endpoints: ['in-process'], connect: () => server.channel() });
   let closing: Promise<void> | undefined;
   const member: EmbeddedMember = {
@@ -155,7 +155,7 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
       closing ??= (async () => {
         await client.close();
         await server.stop();
-        if (options.dataDir !== undefined) openHere.delete(resolve(config.dataDir));
+        if (options.dataDir !== undefined) openDataDirs.delete(resolve(config.dataDir));
         clearInterval(alive);
         audit?.close();
         hostLog?.close();

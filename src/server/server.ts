@@ -3,24 +3,24 @@
  * command line are handled by the caller, so that a member can also run inside a test.
  */
 import {
-  noPorts,
+  emptyMemberPorts,
   serveClients,
-  type Front,
-  type Ports,
-  openFront,
-  openPeerDoor,
+  type ClientServer,
+  type MemberPorts,
+  openClientServer,
+  openPeerServer,
   openPeerTls,
-  openTls,
+  openClientTls,
   reservePorts,
-  stillStarting,
+  startupPeerHandler,
 } from './start/listeners.ts';
-import { LoneMember } from './start/lone-member.ts';
-import { SoleByChoice } from './start/sole-by-choice.ts';
-import { type MadeMember, makeMember, type MemberParts } from './start/make-member.ts';
-import { NeededRowsError, repairNeededRows } from './start/needed-rows.ts';
-import type { DataPaths } from './bootstrap/data-dir.ts';
-import type { Undo } from './start/undo.ts';
-import { openData } from './start/open-data.ts';
+import { LoneMemberGuard } from './start/lone-member.ts';
+import { ForcedSingleMember } from './start/sole-by-choice.ts';
+import { type AssembledMember, assembleMember, type MemberAssemblyOptions } from './start/make-member.ts';
+import { StartupRepairError, repairStartupRowsFromPeers } from './start/needed-rows.ts';
+import type { DataDirPaths } from './bootstrap/data-dir.ts';
+import type { CleanupStack } from './start/undo.ts';
+import { prepareDataDir } from './start/open-data.ts';
 import { CurrentStore } from './start/current-store.ts';
 import { buildMissingIndex } from './start/missing-index.ts';
 import type { RemoteClusterSource } from './membership/remote-cluster.ts';
@@ -30,36 +30,36 @@ import { formatDuration } from '../base/duration.ts';
 import type { Log } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { RaftMachine } from '../raft/machine.ts';
-import { type MemberId, noMember } from '../raft/types.ts';
-import { HandlerTable } from '../wire/call.ts';
+import { type MemberId, noMemberId } from '../raft/types.ts';
+import { GrpcHandlerTable } from '../wire/call.ts';
 import type { HttpHandler } from '../wire/http.ts';
 import { InProcessChannel } from '../wire/in-process.ts';
-import type { RuntimeFigures } from '../base/runtime-figures.ts';
+import type { JsRuntimeMetrics } from '../base/runtime-figures.ts';
 import type { PasswordHasher } from './auth/password-hasher.ts';
 import type { TokenProvider } from './auth/tokens.ts';
-import { bootstrap, type Bootstrapped } from './bootstrap/bootstrap.ts';
-import { type ResolveHost, UrlComparison } from './bootstrap/same-urls.ts';
+import { bootstrap, type BootstrapResult } from './bootstrap/bootstrap.ts';
+import { type HostResolver, PeerUrlComparer } from './bootstrap/same-urls.ts';
 import type { ServerConfig } from './config/config.ts';
-import { serverVersion } from '../base/version.ts';
+import { etcdServerVersion } from '../base/version.ts';
 import type { Member } from './consensus/member.ts';
 import { type PeerTransport } from './consensus/peer-transport.ts';
-import { addressText } from './http/addresses.ts';
-import { handlerErrors } from './start/handler-errors.ts';
-import { type ProcessFigures, ServerMetrics } from './observe/server-metrics.ts';
+import { formatListenAddress } from './http/addresses.ts';
+import { createHandlerErrorCallback } from './start/handler-errors.ts';
+import { type ProcessMetricsSource, ServerMetrics } from './observe/server-metrics.ts';
 import { startAutoCompaction } from './maintenance/auto-compaction.ts';
 import { CorruptionMonitor } from './maintenance/corruption.ts';
-import { FreeSpace } from './maintenance/free-space.ts';
-import { startPurge } from './maintenance/purge.ts';
+import { AutoSpaceReclaimer } from './maintenance/free-space.ts';
+import { startWalAndSnapshotPurge } from './maintenance/purge.ts';
 import { registerServices } from './services/services.ts';
-import { logRecovered, logServing } from './start/start-log.ts';
+import { logRecoveredBackend, logMemberServing } from './start/start-log.ts';
 import { AuditLog } from './observe/audit-log.ts';
 import { RevisionTimes } from './observe/revision-times.ts';
-import { TimesUpkeep } from './observe/times-upkeep.ts';
-import type { WireObserver } from '../wire/observer.ts';
+import { RevisionTimesSync } from './observe/times-upkeep.ts';
+import type { GrpcCallObserver } from '../wire/observer.ts';
 import type { Tracing } from './observe/tracing.ts';
-import type { SnapshotSource } from './services/snapshot-source.ts';
+import type { DbSnapshotSource } from './services/snapshot-source.ts';
 import type { BackendOptions } from '../store/backend.ts';
-import { BoltSnapshot, newerRows } from '../store/bbolt/bolt-snapshot.ts';
+import { BoltSnapshot, viewAfterRevision } from '../store/bbolt/bolt-snapshot.ts';
 
 export interface ServerOptions {
   readonly config: ServerConfig;
@@ -79,8 +79,8 @@ export interface ServerOptions {
     readonly cpus: number;
     readonly argv: readonly string[];
   };
-  readonly figures?: ProcessFigures | undefined;
-  readonly runtimeFigures?: RuntimeFigures | undefined;
+  readonly figures?: ProcessMetricsSource | undefined;
+  readonly runtimeFigures?: JsRuntimeMetrics | undefined;
   /** Additional values for `/debug/vars`. */
   readonly debugVars?: (() => Readonly<Record<string, unknown>>) | undefined;
   /** Reads and changes the log level at run time. */
@@ -94,7 +94,7 @@ export interface ServerOptions {
   /** With `transport`: how a joining member queries the cluster. */
   readonly remote?: RemoteClusterSource | undefined;
   /** Looks up hosts in peer URLs; default: the hosts file and DNS. */
-  readonly resolveHost?: ResolveHost | undefined;
+  readonly resolveHost?: HostResolver | undefined;
   /** Smaller sizes for simulations, so that a little data already has the effects of much. */
   readonly sizes?: StorageSizes | undefined;
   /**
@@ -143,12 +143,12 @@ export interface StorageSizes {
   readonly raftMessageBytes: number;
   /** See `ReadyLoopOptions.prefersLog`. */
   readonly prefersLog?: boolean | undefined;
-  /** See `storeDefaults.hashedKeysMax`; overrides the feature gate. */
+  /** See `mvccStoreDefaults.hashedKeysMax`; overrides the feature gate. */
   readonly hashedKeysMax?: number | undefined;
 }
 
 /** The member has applied its own removal from the cluster. */
-export class MemberRemoved extends Error {
+export class MemberRemovedError extends Error {
   readonly code = 'member-removed';
 }
 
@@ -156,7 +156,7 @@ export interface RunningServer {
   readonly member: Member;
   /** For observers, and for test clusters, which speed up elections. */
   readonly raft: RaftMachine;
-  readonly table: HandlerTable;
+  readonly table: GrpcHandlerTable;
   readonly metrics: ServerMetrics;
   readonly times: RevisionTimes;
   /** URLs with the actual ports. */
@@ -180,12 +180,12 @@ export interface RunningServer {
  * @throws the reason why it cannot start: BootstrapError, DataRefused, DiskError, WalError, …
  */
 export async function startServer(options: ServerOptions): Promise<RunningServer> {
-  const undo: Undo = [];
+  const undo: CleanupStack = [];
   const stopAll = async (): Promise<void> => {
     for (const fn of undo.splice(0).reverse()) await fn();
   };
   try {
-    return await build(options, undo, stopAll);
+    return await startComponents(options, undo, stopAll);
   } catch (error) {
     await stopAll();
     throw error;
@@ -193,26 +193,26 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
 }
 
 /** Reports, only once, that the member cannot continue. */
-class Fatality {
-  readonly #tell: (error: Error) => void;
+class FatalErrorLatch {
+  readonly #notify: (error: Error) => void;
   /** When true, nothing more is written. */
   happened = false;
   /** Whether the member was removed from the cluster, so that no client need wait for it. */
   removed = false;
 
   constructor(tell: (error: Error) => void) {
-    this.#tell = tell;
+    this.#notify = tell;
   }
 
   readonly tell = (error: Error): void => {
     if (this.happened) return;
     this.happened = true;
-    this.#tell(error);
+    this.#notify(error);
   };
 }
 
 /** Starts all parts. Each step adds to `undo` how to close what it has opened. */
-async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<void>): Promise<RunningServer> {
+async function startComponents(options: ServerOptions, undo: CleanupStack, stopAll: () => Promise<void>): Promise<RunningServer> {
   const { config, disk, clock, log, listen } = options;
   const started = clock.mono();
 
@@ -221,13 +221,13 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   // Other members make the log necessary at once. Start its thread now with an empty job, while
   // everything else is read and opened.
   if (config.initialCluster.size > 1) walThread.submit([], () => undefined);
-  const ports = listen ? await reservePorts(config, log, undo, options.figures) : noPorts;
+  const ports = listen ? await reservePorts(config, log, undo, options.figures) : emptyMemberPorts;
   // Unusable certificates must prevent the start before any data is changed.
-  const tls = listen ? await openTls(config, log) : undefined;
+  const tls = listen ? await openClientTls(config, log) : undefined;
   const peerTls = listen ? await openPeerTls(config, log) : undefined;
-  const urls = new UrlComparison(clock, options.resolveHost ?? hostResolver(clock));
-  const { paths, initialized } = await openData(options, urls, undo);
-  const fatality = new Fatality(options.onFatal);
+  const urls = new PeerUrlComparer(clock, options.resolveHost ?? hostResolver(clock));
+  const { paths, initialized } = await prepareDataDir(options, urls, undo);
+  const fatality = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
@@ -239,19 +239,19 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   const peers = listen && options.transport === undefined ? await import('./peer/peer-side.ts') : undefined;
   // Other starting members ask this one for its cluster. Answer at once that there is none yet, so
   // that they need not wait.
-  const starting = stillStarting(store.backend);
+  const starting = startupPeerHandler(store.backend);
   let peerHandler = starting;
-  const remote = options.remote ?? peers?.remoteCluster(config, clock, log, peerTls);
-  const lone = peers === undefined || remote === undefined ? undefined : new LoneMember(remote);
+  const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
+  const lone = peers === undefined || remote === undefined ? undefined : new LoneMemberGuard(remote);
   const answerPeer: HttpHandler = (request, response) => (lone?.refuses(request) === true ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
-  const state = await recover(options, { paths, metrics, fatality, store, urls, remote }, undo);
+  const state = await recoverRaftState(options, { paths, metrics, fatality, store, urls, remote }, undo);
   const { memberId, clusterId, wal, snapshotter, backend } = state;
-  if (initialized) logRecovered(log, backend);
+  if (initialized) logRecoveredBackend(log, backend);
   log.info('bootstrapping raft');
   log.info('starting local member', { 'local-member-id': memberId, 'cluster-id': clusterId });
   log.info('bootstrap successfully');
-  const made = makeMember(
+  const made = assembleMember(
     {
       server: options,
       metrics,
@@ -262,47 +262,47 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
       peers,
       peerTls,
       onFatal: fatality.tell,
-      onRemoved: (forcedBy) => tellRemoved(log, fatality, forcedBy),
+      onRemoved: (forcedBy) => reportRemoval(log, fatality, forcedBy),
     },
     undo,
   );
   const { member, transport, side } = made;
   const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
   const isForced = config.forceNewCluster && initialized;
-  const choice = new SoleByChoice({ disk, log, memberDir: paths.memberDir, isForced, raft: state.raftInitial });
+  const choice = new ForcedSingleMember({ disk, log, memberDir: paths.memberDir, isForced, raft: state.raftInitial });
   const onForgetful = (from: string, urls: string): void => {
     if (choice.holds) choice.refuse(from, urls);
-    else if (!fatality.happened) fatality.tell(wal.lostAll());
+    else if (!fatality.happened) fatality.tell(wal.markAllEntriesLost());
   };
   lone?.recovered({ memberId, clusterId, cluster: member.cluster, founders, former: choice.former, onForgetful });
 
-  const table = new HandlerTable();
-  const snapshots: SnapshotSource = {
+  const table = new GrpcHandlerTable();
+  const snapshots: DbSnapshotSource = {
     open: (after = 0) => {
       const view = member.backend.view();
       return new BoltSnapshot({
-        view: after === 0 ? view : newerRows(view, after),
+        view: after === 0 ? view : viewAfterRevision(view, after),
         clock,
         damaged: (error) => void member.kv.damaged(error),
       });
     },
   };
-  const audit = auditLog(options, member);
+  const audit = openAuditLog(options, member);
   if (side !== undefined && audit !== undefined) side.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
-  const onHandlerError = handlerErrors(log, fatality.tell);
+  const onHandlerError = createHandlerErrorCallback(log, fatality.tell);
   const { logins, endWaits } = registerServices(table, member, { snapshots, watchTimes: metrics.watchTimes, audit, times, onHandlerError });
   bindMetrics(options, metrics, member, table, logins);
-  logServing(options, member);
+  logMemberServing(options, member);
 
   const tracing = listen ? await openTracing(options) : undefined;
   if (tracing !== undefined) undo.push(() => tracing.close());
-  const front = listen ? await openFront({ options, member, table, metrics, tls, tracing, audit, times }) : undefined;
+  const front = listen ? await openClientServer({ options, member, table, metrics, tls, tracing, audit, times }) : undefined;
   for (const port of ports.metrics) {
     log.info('serving metrics', { address: port.url });
     if (front !== undefined) undo.push(front.serveMetrics(port));
   }
-  const running = runningServer(options, { made, store, table, metrics, times, audit, ports, front, fatality, endWaits, stopAll });
+  const running = createRunningServer(options, { made, store, table, metrics, times, audit, ports, front, fatality, endWaits, stopAll });
   options.onBuilt?.(running);
 
   const corruption = new CorruptionMonitor(member, transport);
@@ -314,18 +314,18 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
     member.start(resolve);
     if (side !== undefined) peerHandler = side.handler;
     undo.push(() => member.stop());
-    const purge = startPurge({ config, clock, log, wal, snapshotter, walDir: paths.walDir, snapDir: paths.snapDir });
+    const purge = startWalAndSnapshotPurge({ config, clock, log, wal, snapshotter, walDir: paths.walDir, snapDir: paths.snapDir });
     undo.push(() => purge.stop());
-    for (const port of ports.peer) log.info('serving peer traffic', { address: addressText(port.url) });
+    for (const port of ports.peer) log.info('serving peer traffic', { address: formatListenAddress(port.url) });
   });
-  const upkeep = new TimesUpkeep({ member, transport, times });
+  const upkeep = new RevisionTimesSync({ member, transport, times });
   undo.push(() => upkeep.stop());
   corruption.start();
   undo.push(() => corruption.stop());
   const compaction = startAutoCompaction(member, log);
   undo.push(() => compaction.stop());
   if (config.autoFreeSpace) {
-    const freeing = new FreeSpace(member, log, compaction, () => member.kv.compacting);
+    const freeing = new AutoSpaceReclaimer(member, log, compaction, () => member.kv.compacting);
     undo.push(() => freeing.stop());
   }
 
@@ -339,16 +339,16 @@ async function build(options: ServerOptions, undo: Undo, stopAll: () => Promise<
   return running;
 }
 
-interface StoreParts {
-  readonly paths: DataPaths;
+interface StoreDependencies {
+  readonly paths: DataDirPaths;
   readonly metrics: ServerMetrics;
-  readonly fatality: Fatality;
+  readonly fatality: FatalErrorLatch;
 }
 
 async function openStore(
   options: ServerOptions,
-  { paths, metrics, fatality, times, peerTls }: StoreParts & Pick<MemberParts, 'times' | 'peerTls'>,
-  undo: Undo,
+  { paths, metrics, fatality, times, peerTls }: StoreDependencies & Pick<MemberAssemblyOptions, 'times' | 'peerTls'>,
+  undo: CleanupStack,
 ): Promise<CurrentStore> {
   const { clock, log } = options;
   const began = clock.mono();
@@ -358,7 +358,7 @@ async function openStore(
   try {
     store = open();
   } catch (error) {
-    if (!(error instanceof NeededRowsError && options.listen && (await repairNeededRows({ server: options, paths, tls: peerTls }, error))))
+    if (!(error instanceof StartupRepairError && options.listen && (await repairStartupRowsFromPeers({ server: options, paths, tls: peerTls }, error))))
       throw error;
     store = open();
   }
@@ -371,19 +371,19 @@ async function openStore(
   return store;
 }
 
-interface RecoveryParts extends StoreParts {
+interface RecoveryDependencies extends StoreDependencies {
   readonly store: CurrentStore;
-  readonly urls: UrlComparison;
+  readonly urls: PeerUrlComparer;
   readonly remote: RemoteClusterSource | undefined;
 }
 
 /** Opens the raft log and snapshots, and recovers the state from them. */
-async function recover(options: ServerOptions, parts: RecoveryParts, undo: Undo): Promise<Bootstrapped> {
+async function recoverRaftState(options: ServerOptions, parts: RecoveryDependencies, undo: CleanupStack): Promise<BootstrapResult> {
   const { config, disk, clock, log, sizes } = options;
   const { paths, metrics, fatality, store, urls, remote } = parts;
   const state = await bootstrap({
     config,
-    serverVersion,
+    serverVersion: etcdServerVersion,
     disk,
     clock,
     log,
@@ -403,8 +403,8 @@ async function recover(options: ServerOptions, parts: RecoveryParts, undo: Undo)
       return store.backend;
     },
     copyInUse: async (own) => {
-      const { copyInUse } = await import('./offline/kept-copy.ts');
-      return copyInUse({ disk, storageLog: log }, paths, config.walDir !== '', own);
+      const { findRescueCopyInUse } = await import('./offline/kept-copy.ts');
+      return findRescueCopyInUse({ disk, storageLog: log }, paths, config.walDir !== '', own);
     },
   });
   undo.push(async () => {
@@ -415,15 +415,15 @@ async function recover(options: ServerOptions, parts: RecoveryParts, undo: Undo)
   return state;
 }
 
-/** @param forcedBy  see `RemovalNoticesOptions.onRemoved`; undefined if this member's own log tells that it was removed */
-function tellRemoved(log: Log, fatality: Fatality, forcedBy: MemberId | undefined): void {
+/** @param forcedBy  see `RemovalNoticeHandlerOptions.onRemoved`; undefined if this member's own log tells that it was removed */
+function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId | undefined): void {
   const error = 'the member has been permanently removed from the cluster';
   if (!fatality.removed) {
     log.warn('server error', { error });
     // The others may serve where this member does not reach them, and only it may have the last writes.
     const message = 'data-dir used by this member must be removed';
     if (forcedBy === undefined) log.warn(message);
-    else if (forcedBy === noMember)
+    else if (forcedBy === noMemberId)
       log.warn(message, {
         unless: 'the cluster was rescued, or forced to go on with one member: then keep it, since it may have writes that are nowhere else',
       });
@@ -435,29 +435,29 @@ function tellRemoved(log: Log, fatality: Fatality, forcedBy: MemberId | undefine
       );
   }
   fatality.removed = true;
-  fatality.tell(new MemberRemoved(error));
+  fatality.tell(new MemberRemovedError(error));
 }
 
-interface RunningParts {
-  readonly made: MadeMember;
+interface ServerComponents {
+  readonly made: AssembledMember;
   readonly store: CurrentStore;
-  readonly table: HandlerTable;
+  readonly table: GrpcHandlerTable;
   readonly metrics: ServerMetrics;
   readonly times: RevisionTimes;
   readonly audit: AuditLog | undefined;
-  readonly ports: Ports;
-  readonly front: Front | undefined;
-  readonly fatality: Fatality;
+  readonly ports: MemberPorts;
+  readonly front: ClientServer | undefined;
+  readonly fatality: FatalErrorLatch;
   readonly endWaits: () => Promise<void>;
   readonly stopAll: () => Promise<void>;
 }
 
-function runningServer({ clock, log }: ServerOptions, parts: RunningParts): RunningServer {
+function createRunningServer({ clock, log }: ServerOptions, parts: ServerComponents): RunningServer {
   const { made, store, table, metrics, times, audit, ports, front, fatality, endWaits, stopAll } = parts;
   const { member, raft } = made;
-  const onHandlerError = handlerErrors(log, fatality.tell);
+  const onHandlerError = createHandlerErrorCallback(log, fatality.tell);
   const channels = new Set<InProcessChannel>();
-  const observer = (): WireObserver => (audit === undefined ? metrics.observer() : audit.over(metrics.observer()));
+  const observer = (): GrpcCallObserver => (audit === undefined ? metrics.observer() : audit.over(metrics.observer()));
   return {
     member,
     raft,
@@ -492,7 +492,7 @@ function runningServer({ clock, log }: ServerOptions, parts: RunningParts): Runn
   };
 }
 
-function auditLog({ config, clock, auditSink }: ServerOptions, { auth }: Member): AuditLog | undefined {
+function openAuditLog({ config, clock, auditSink }: ServerOptions, { auth }: Member): AuditLog | undefined {
   if (config.audit === undefined || auditSink === undefined) return undefined;
   return new AuditLog({
     clock,
@@ -506,11 +506,11 @@ function bindMetrics(
   { runtime, figures, runtimeFigures, hasher }: ServerOptions,
   metrics: ServerMetrics,
   member: Member,
-  table: HandlerTable,
+  table: GrpcHandlerTable,
   logins: ReturnType<typeof registerServices>['logins'],
 ): void {
   metrics.countClients(table);
-  metrics.bindMember(member, { server: serverVersion, runtime: runtime.name });
+  metrics.bindMember(member, { server: etcdServerVersion, runtime: runtime.name });
   if (figures !== undefined) metrics.bindProcess(figures);
   if (figures !== undefined && runtimeFigures !== undefined) metrics.bindRuntime(runtimeFigures, figures);
   if (hasher.stats !== undefined) metrics.bindPasswords(hasher.stats, logins);
@@ -519,28 +519,28 @@ function bindMetrics(
 /** Serves the peer ports; `handler` answers from the beginning. */
 async function servePeers(
   options: ServerOptions,
-  ports: Ports,
+  ports: MemberPorts,
   tls: Awaited<ReturnType<typeof openPeerTls>>,
   handler: HttpHandler,
-  undo: Undo,
+  undo: CleanupStack,
 ): Promise<void> {
   const { log } = options;
-  const serve = await openPeerDoor(options, tls, handler);
+  const serve = await openPeerServer(options, tls, handler);
   for (const port of ports.peer) {
     const close = serve(port);
     undo.push(async () => {
-      log.info('stopping serving peer traffic', { address: addressText(port.url) });
+      log.info('stopping serving peer traffic', { address: formatListenAddress(port.url) });
       await close();
-      log.info('stopped serving peer traffic', { address: addressText(port.url) });
+      log.info('stopped serving peer traffic', { address: formatListenAddress(port.url) });
     });
   }
 }
 
-async function serveConsole(options: ServerOptions, front: Front, ports: Ports, running: RunningServer, undo: Undo): Promise<void> {
+async function serveConsole(options: ServerOptions, front: ClientServer, ports: MemberPorts, running: RunningServer, undo: CleanupStack): Promise<void> {
   if (ports.console.length === 0) return;
   const { config, clock, log } = options;
-  const { openConsole } = await import('./start/console-door.ts');
-  const served = openConsole({ config, clock, log, channel: (from) => running.channel(from), metrics: () => running.metrics.text() });
+  const { openMemberConsole } = await import('./start/console-door.ts');
+  const served = openMemberConsole({ config, clock, log, channel: (from) => running.channel(from), metrics: () => running.metrics.text() });
   undo.push(() => served.close());
   for (const port of ports.console) {
     log.info('serving the console', { address: port.boundUrl });
@@ -549,10 +549,10 @@ async function serveConsole(options: ServerOptions, front: Front, ports: Ports, 
 }
 
 /** Loaded only when peer URLs differ as text. */
-function hostResolver(clock: Clock): ResolveHost {
-  let resolve: ResolveHost | undefined;
+function hostResolver(clock: Clock): HostResolver {
+  let resolve: HostResolver | undefined;
   return async (host) => {
-    resolve ??= (await import('./peer/resolve-host.ts')).hostResolver(() => clock.mono());
+    resolve ??= (await import('./peer/resolve-host.ts')).createHostResolver(() => clock.mono());
     return resolve(host);
   };
 }
@@ -560,5 +560,5 @@ function hostResolver(clock: Clock): ResolveHost {
 async function openTracing({ config, clock, random, log }: ServerOptions): Promise<Tracing | undefined> {
   if (config.tracing === undefined) return undefined;
   const { startTracing } = await import('./observe/tracing.ts');
-  return startTracing({ config: config.tracing, clock, random, log, serverVersion });
+  return startTracing({ config: config.tracing, clock, random, log, serverVersion: etcdServerVersion });
 }

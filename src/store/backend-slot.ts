@@ -3,14 +3,14 @@
  * leases, users, members and alarms. Hot paths (mvcc, consensus) use the backend directly, and are
  * notified when it changes.
  */
-import type { Backend, BucketName, ShowValue } from './backend.ts';
+import type { Backend, BucketName, BucketValueVisitor } from './backend.ts';
 
-export type SlottedBackend = Pick<
+export type BackendDelegate = Pick<
   Backend,
   'get' | 'put' | 'delete' | 'entries' | 'eachValue' | 'leaseKeys' | 'consistentIndex' | 'sizeBytes'
 >;
 
-export class BackendSlot implements SlottedBackend {
+export class SwappableBackend implements BackendDelegate {
   current: Backend;
 
   constructor(backend: Backend) {
@@ -35,7 +35,7 @@ export class BackendSlot implements SlottedBackend {
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
     return this.current.entries(bucket);
   }
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: ShowValue): Uint8Array | undefined {
+  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
     return this.current.eachValue(bucket, from, max, show);
   }
   leaseKeys(lease: bigint, max?: number, from?: Uint8Array): Uint8Array[] {

@@ -7,7 +7,7 @@
  * outside the event loop) makes everything up to the end of an entry durable in one record (rule
  * D-4). Reads see uncommitted changes at once.
  */
-import type { RowGather } from './row-gather.ts';
+import type { RangeRowCollector } from './row-gather.ts';
 import type { VersionList } from './version-list.ts';
 import type { DiskFile } from '../base/disk.ts';
 import type { ConfState } from '../raft/types.ts';
@@ -34,7 +34,7 @@ export interface Revision {
 }
 
 /** One stored version of a key. */
-export interface Version extends Revision {
+export interface StoredVersion extends Revision {
   readonly tombstone: boolean;
   /**
    * Where the row is stored; only the backend can interpret it. Valid in the turn in which it was
@@ -44,18 +44,18 @@ export interface Version extends Revision {
 }
 
 /** A version and its key. */
-export interface KeyVersion<V extends Version = Version> {
+export interface KeyVersion<V extends StoredVersion = StoredVersion> {
   readonly key: Uint8Array;
   readonly version: V;
 }
 
 /** A position in the index, which is sorted by key, with the newest version of each key first. */
-export interface VersionPlace extends Revision {
+export interface KeyIndexPosition extends Revision {
   readonly key: Uint8Array;
 }
 
 /** A key's newest version, with the fields that the next version depends on. */
-export interface NewestVersion extends Version {
+export interface NewestVersion extends StoredVersion {
   /**
    * Number of writes since the key was created. 0 = unknown: then read this and `createRevision`
    * from the row.
@@ -82,14 +82,14 @@ export interface VersionCursor {
   next(): boolean;
   /**
    * Whether the last call ended because it paused, not because of the end. See
-   * `CursorOptions.pauses`.
+   * `VersionCursorOptions.pauses`.
    */
   readonly isPaused?: boolean;
   /** The key with which `next` continues after it has paused. */
   readonly pausedAt?: Uint8Array | undefined;
   /** A view that is valid until the next call. */
   readonly key: Uint8Array;
-  readonly version: Version;
+  readonly version: StoredVersion;
   /**
    * Replaces the list's content by the next versions: as many as fit, but at most `max`. Fewer only
    * at the end, or when it pauses. Afterwards, `key` is that of the last version, except at the end;
@@ -98,7 +98,7 @@ export interface VersionCursor {
   fill(list: VersionList, max: number): void;
 }
 
-export interface CursorOptions {
+export interface VersionCursorOptions {
   /**
    * Allows a call to pause. Millions of keys in sequence may be deleted, or younger than the
    * revision, and passing over them takes seconds. With this option, a call that has passed over a
@@ -108,7 +108,7 @@ export interface CursorOptions {
 }
 
 /** A row of etcd's `key` bucket. */
-export interface Row extends Revision {
+export interface RevisionRow extends Revision {
   readonly tombstone: boolean;
   /**
    * `mvccpb.KeyValue` bytes; for a tombstone, they contain only the key. They never change, and are
@@ -131,9 +131,9 @@ export interface RowSize {
 export interface RowScan {
   /**
    * Returns the next row; undefined at the end. Reads ahead in blocks. A corrupt row throws
-   * `CorruptError`.
+   * `StoreCorruptError`.
    */
-  next(): Row | undefined;
+  next(): RevisionRow | undefined;
   /**
    * Skips the next row and stores its size in `into`; returns false at the end. Does not verify the
    * checksum, since the caller reads the row later.
@@ -141,13 +141,13 @@ export interface RowScan {
   measure?(into: RowSize): boolean;
   /**
    * Whether the last call returned no row because it paused, not because of the end. See
-   * `ScanOptions.pauses`.
+   * `RowScanOptions.pauses`.
    */
   readonly isPaused?: boolean;
   close(): void;
 }
 
-export interface ScanOptions {
+export interface RowScanOptions {
   /**
    * Allows `next` to pause. A compaction may leave millions of dead rows in sequence, and skipping
    * them takes seconds. With this option, a call that has skipped some thousands, or a megabyte,
@@ -156,29 +156,29 @@ export interface ScanOptions {
   readonly pauses?: boolean;
   /**
    * Called for each damaged record, in order; the scan then continues with the next intact one.
-   * Without this option, `next` throws `CorruptError` at a damaged row, even when it is called
+   * Without this option, `next` throws `StoreCorruptError` at a damaged row, even when it is called
    * again.
    */
-  readonly onCorrupt?: (error: CorruptError) => void;
+  readonly onCorrupt?: (error: StoreCorruptError) => void;
 }
 
-export type TakeRevision = (main: number, sub: number) => void;
+export type RevisionVisitor = (main: number, sub: number) => void;
 
 /** Lists revisions of rows, in no order, without reading the rows. */
-export interface OldRows {
+export interface OldRevisionScan {
   /**
    * Passes the next ones to `take`: about a millisecond of work. The list is of no use after
    * `expired`: it was held for too long; or `failed`: the index cannot be read, or has a row that the
    * compaction should have removed.
    */
-  next(take: TakeRevision): Promise<'more' | 'end' | 'expired' | 'failed'>;
+  next(take: RevisionVisitor): Promise<'more' | 'end' | 'expired' | 'failed'>;
   release(): void;
 }
 
 /** Receives a value in `bytes[from, to)`, which is valid only during the call. */
-export type ShowValue = (bytes: Uint8Array, from: number, to: number) => void;
+export type BucketValueVisitor = (bytes: Uint8Array, from: number, to: number) => void;
 
-export interface NewRow extends Revision {
+export interface RowToAppend extends Revision {
   readonly tombstone: boolean;
   readonly key: Uint8Array;
   readonly kv: Uint8Array;
@@ -208,26 +208,26 @@ export interface Backend {
   /**
    * The newest version with `main` ≤ `rev`; undefined if there is none, or if it is a tombstone.
    */
-  visible(key: Uint8Array, rev: number): Version | undefined;
+  visible(key: Uint8Array, rev: number): StoredVersion | undefined;
   /**
    * Adds the versions with `main` ≤ `rev` to `found`, tombstones too. Looks at `max` versions from a
    * place on; undefined = the first. @returns the place at which to continue; undefined at the end
    */
-  versionsUpTo(rev: number, place: VersionPlace | undefined, max: number, found: KeyVersion[]): VersionPlace | undefined;
-  cursor(range: KeyRange, rev: number, options?: CursorOptions): VersionCursor;
+  versionsUpTo(rev: number, place: KeyIndexPosition | undefined, max: number, found: KeyVersion[]): KeyIndexPosition | undefined;
+  cursor(range: KeyRange, rev: number, options?: VersionCursorOptions): VersionCursor;
   /** The number of keys that are visible at the newest revision. O(log n). */
   countLatest(range: KeyRange): number;
   /**
-   * The row of a version: `mvccpb.KeyValue` bytes, not to be changed. @throws CorruptError when its
+   * The row of a version: `mvccpb.KeyValue` bytes, not to be changed. @throws StoreCorruptError when its
    * checksum is wrong (rule F-8).
    */
-  read(version: Version): Uint8Array;
+  read(version: StoredVersion): Uint8Array;
   /**
    * Appends the rows of a list's versions to an answer, beginning with number `from`. Stops when
    * `bytesMax` are exceeded.
    * @returns the number of the first version that was not read
    */
-  gather(list: VersionList, from: number, into: RowGather, bytesMax: number): number;
+  gather(list: VersionList, from: number, into: RangeRowCollector, bytesMax: number): number;
   /**
    * The size in an answer of the rows in a list, beginning with number `from`. Does not read them.
    */
@@ -238,7 +238,7 @@ export interface Backend {
    * one. `version` and `createRevision` are those of the row; if they are missing, `latest` does
    * not return them.
    */
-  append(row: NewRow): void;
+  append(row: RowToAppend): void;
   /**
    * The keys attached to a lease, sorted: the first `max` of them, beginning with `from`. By
    * default, all.
@@ -251,7 +251,7 @@ export interface Backend {
    * Reads the rows with `from` ≤ main < `to` as they are now; later calls of `kill` do not affect
    * this scan.
    */
-  scan(from: number, to: number, options?: ScanOptions): RowScan;
+  scan(from: number, to: number, options?: RowScanOptions): RowScan;
   /**
    * Removes an old version from the index, and marks its row as dead. Not allowed for a key's
    * newest version, unless that is a tombstone.
@@ -261,7 +261,7 @@ export interface Backend {
    * The rows below the revision of a finished compaction, as of the turn in which this resolves or a
    * little earlier. Undefined if they cannot be listed this way now.
    */
-  oldRows?(below: number): Promise<OldRows | undefined>;
+  oldRows?(below: number): Promise<OldRevisionScan | undefined>;
 
   // Small buckets.
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined;
@@ -272,7 +272,7 @@ export interface Backend {
    * Some may be passed twice.
    * @returns the key with which to continue; undefined at the end
    */
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: ShowValue): Uint8Array | undefined;
+  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined;
   entries(bucket: BucketName): [Uint8Array, Uint8Array][];
 
   // Durability.
@@ -346,7 +346,7 @@ export interface BackendView {
    * Reads the rows of the view, those of revision `from` and later. With `lent`, a row's value is
    * valid only until the next call, which avoids an allocation for each row.
    */
-  rows(options?: ScanOptions & { readonly lent?: boolean; readonly from?: number }): RowScan;
+  rows(options?: RowScanOptions & { readonly lent?: boolean; readonly from?: number }): RowScan;
   readonly rowCount: number;
   /**
    * The entries of a bucket, sorted by key. Includes the meta keys consistent_index, term and
@@ -367,7 +367,7 @@ export interface BackendView {
 }
 
 /** Size and checksum of a file. */
-export interface FileSum {
+export interface FileSizeAndCrc {
   readonly bytes: number;
   readonly crc: number;
 }
@@ -386,7 +386,7 @@ export interface StoreFile {
    * Set this after reading the whole file, so that it can be recognised later. Ignored for the last
    * file, which still grows, and for the index.
    */
-  sum: FileSum | undefined;
+  sum: FileSizeAndCrc | undefined;
   /**
    * Opens the file for reading. Only its first `bytes` belong to the store.
    * @throws StoreClosedError, DiskError
@@ -415,7 +415,7 @@ export interface StoreFiles {
  */
 export interface BackendBuilder {
   /** Adds a row; call this in the order of revisions. */
-  addRow(row: Row): void;
+  addRow(row: RevisionRow): void;
   addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void;
   /** Makes everything durable, including the index. */
   finish(): Promise<void>;
@@ -425,7 +425,7 @@ export interface BackendBuilder {
  * An entry in the bucket `meta`, written with the first damaged row. It distinguishes a CORRUPT
  * alarm for damaged rows of a single member from one for members that differ. etcd ignores it.
  */
-export const damagedRowsKey = 'tsetcdDamagedRows';
+export const corruptRowsMetaKey = 'tsetcdDamagedRows';
 
 /**
  * The store was closed during a read, usually because a snapshot from the leader replaced it. No
@@ -440,7 +440,7 @@ export class StoreClosedError extends Error {
 }
 
 /** Stored bytes do not match their checksum. The member refuses to start, or stops. */
-export class CorruptError extends Error {
+export class StoreCorruptError extends Error {
   readonly code = 'corrupt';
   readonly path: string;
   readonly offset: number;

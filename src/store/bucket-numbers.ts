@@ -20,13 +20,13 @@ const numbers = {
 
 const names = new Map<number, BucketName>(Object.entries(numbers).map(([name, number]) => [number, name as BucketName]));
 
-export function bucketNumber(bucket: BucketName): number {
+export function bucketNameToNumber(bucket: BucketName): number {
   const number = numbers[bucket] as number | undefined;
   invariant(number !== undefined, 'the bucket is known', { bucket });
   return number;
 }
 
-export function bucketName(number: number): BucketName {
+export function bucketNumberToName(number: number): BucketName {
   const name = names.get(number);
   invariant(name !== undefined, 'the bucket number is known', { number });
   return name;

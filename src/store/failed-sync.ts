@@ -21,19 +21,19 @@
  * no new file (read-only after the error) does not let a member start either, until it is mounted
  * again, which drops the failed pages.
  */
-import { utf8 } from '../base/bytes.ts';
+import { utf8Bytes } from '../base/bytes.ts';
 import { DiskError, type Disk, type DiskFile } from '../base/disk.ts';
 import type { Log } from '../base/log.ts';
-import { copyContent, parentOf, tryUnlink } from './files.ts';
+import { copyFileBytes, parentDirPath, tryUnlink } from './files.ts';
 
 /** File name of the mark. */
-export const failedSyncName = 'failed-sync';
+export const failedSyncMarkerName = 'failed-sync';
 
 /**
  * Whether `error` means that a sync failed or may have failed (a broken disk thread). After other
  * errors memory and disk agree.
  */
-export function isFailedSync(error: unknown): error is DiskError {
+export function isFailedSyncError(error: unknown): error is DiskError {
   return error instanceof DiskError && (error.op === 'sync' || error.op === 'syncDir' || error.op === 'thread');
 }
 
@@ -41,17 +41,17 @@ export function isFailedSync(error: unknown): error is DiskError {
  * Leaves the mark in `dir` if `error` is a failed sync. Call it before the member stops. Never
  * throws.
  */
-export function markFailedSync(place: { readonly disk: Disk; readonly dir: string; readonly log: Log }, error: unknown): void {
-  if (!isFailedSync(error)) return;
+export function writeFailedSyncMarker(place: { readonly disk: Disk; readonly dir: string; readonly log: Log }, error: unknown): void {
+  if (!isFailedSyncError(error)) return;
   const { disk, dir, log } = place;
-  const path = `${dir}/${failedSyncName}`;
+  const path = `${dir}/${failedSyncMarkerName}`;
   let marked = false;
   try {
     // An empty file is enough, for which a full disk still has space.
     const file = disk.open(path, { write: true, create: true });
     marked = true;
     try {
-      file.write(utf8(`${error.message}\nThe next start writes anew what the disk may not have, and removes this file.\n`), 0);
+      file.write(utf8Bytes(`${error.message}\nThe next start writes anew what the disk may not have, and removes this file.\n`), 0);
     } finally {
       file.close();
     }
@@ -65,18 +65,18 @@ export function markFailedSync(place: { readonly disk: Disk; readonly dir: strin
 }
 
 /** Whether a sync failed in `dir` since its files were last known to be on the disk. */
-export function failedSyncSeen(disk: Disk, dir: string): boolean {
-  return disk.stat(`${dir}/${failedSyncName}`) !== undefined;
+export function hasFailedSyncMarker(disk: Disk, dir: string): boolean {
+  return disk.stat(`${dir}/${failedSyncMarkerName}`) !== undefined;
 }
 
 /** Removes the mark durably, after all files of `dir` were written again. @throws DiskError */
-export function clearFailedSync(disk: Disk, dir: string): void {
-  disk.unlink(`${dir}/${failedSyncName}`);
+export function clearFailedSyncMarker(disk: Disk, dir: string): void {
+  disk.unlink(`${dir}/${failedSyncMarkerName}`);
   disk.syncDir(dir);
 }
 
 /** A file whose pages may not be on the disk. */
-export interface DoubtfulFile {
+export interface PossiblyUnsyncedFile {
   readonly path: string;
   /** Temporary name of the copy, in the same directory. An existing file is removed. */
   readonly temporary: string;
@@ -97,7 +97,7 @@ export interface DoubtfulFile {
  * temporary name
  * @throws DiskError when neither can be synced
  */
-export function writeAnew(place: { readonly disk: Disk; readonly log: Log }, from: DiskFile, to: DoubtfulFile): DiskFile {
+export function rewriteFileDurably(place: { readonly disk: Disk; readonly log: Log }, from: DiskFile, to: PossiblyUnsyncedFile): DiskFile {
   const { disk, log } = place;
   let copy: DiskFile;
   try {
@@ -105,12 +105,12 @@ export function writeAnew(place: { readonly disk: Disk; readonly log: Log }, fro
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     log.warn('found no place for a copy; writing the file over itself', { path: to.path, error: error.message });
-    writeOver(disk, from, to);
+    rewriteInPlace(disk, from, to);
     return from;
   }
   try {
     disk.rename(to.temporary, to.path);
-    disk.syncDir(parentOf(to.path));
+    disk.syncDir(parentDirPath(to.path));
   } catch (error) {
     copy.close();
     throw error;
@@ -119,13 +119,13 @@ export function writeAnew(place: { readonly disk: Disk; readonly log: Log }, fro
   return copy;
 }
 
-function copyTo(disk: Disk, from: DiskFile, to: DoubtfulFile): DiskFile {
+function copyTo(disk: Disk, from: DiskFile, to: PossiblyUnsyncedFile): DiskFile {
   if (disk.stat(to.temporary) !== undefined) disk.unlink(to.temporary);
   const file = disk.open(to.temporary, { write: true, create: true, exclusive: true });
   try {
     file.lock();
     file.truncate(to.length);
-    copyContent(from, file, to.bytes);
+    copyFileBytes(from, file, to.bytes);
     file.sync();
     return file;
   } catch (error) {
@@ -139,7 +139,7 @@ function copyTo(disk: Disk, from: DiskFile, to: DoubtfulFile): DiskFile {
  * Writes the same bytes again. After a power failure each sector has either its old or its new
  * content.
  */
-function writeOver(disk: Disk, from: DiskFile, to: DoubtfulFile): void {
+function rewriteInPlace(disk: Disk, from: DiskFile, to: PossiblyUnsyncedFile): void {
   // `from` may be open only for reading, so open the file again.
   const file = disk.open(to.path, { write: true });
   try {
@@ -147,7 +147,7 @@ function writeOver(disk: Disk, from: DiskFile, to: DoubtfulFile): void {
     // again, which takes no space.
     file.truncate(to.bytes);
     file.truncate(to.length);
-    copyContent(from, file, to.bytes);
+    copyFileBytes(from, file, to.bytes);
     file.sync();
   } finally {
     file.close();

@@ -12,21 +12,21 @@ export const syncEveryBytes = 8 * 1024 * 1024;
 const blockBytes = 1 << 20;
 
 /** The directory of a path, which must be synced after a file was created or renamed in it. */
-export function parentOf(path: string): string {
+export function parentDirPath(path: string): string {
   const at = path.lastIndexOf('/');
   return at < 0 ? '.' : at === 0 ? '/' : path.slice(0, at);
 }
 
 /** Creates a directory and its missing parents durably. @throws DiskError */
-export function makeDirs(disk: Disk, path: string, mode: number): void {
+export function makeDirsDurably(disk: Disk, path: string, mode: number): void {
   const made: string[] = [];
-  for (let at = path; disk.stat(at) === undefined && parentOf(at) !== at; at = parentOf(at)) made.push(at);
+  for (let at = path; disk.stat(at) === undefined && parentDirPath(at) !== at; at = parentDirPath(at)) made.push(at);
   disk.mkdir(path, mode);
-  for (const dir of made) disk.syncDir(parentOf(dir));
+  for (const dir of made) disk.syncDir(parentDirPath(dir));
 }
 
 /** The first `bytesMax` bytes of a file, as text. @throws DiskError */
-export function textIn(disk: Disk, path: string, bytesMax: number): string {
+export function readFileHeadText(disk: Disk, path: string, bytesMax: number): string {
   const file = disk.open(path, { write: false });
   try {
     const bytes = new Uint8Array(Math.min(bytesMax, file.size()));
@@ -55,7 +55,7 @@ export function tryUnlink(disk: Disk, path: string): boolean {
  * Copies the first `bytes` of a file to the same position in another, which may be the same file.
  * Synchronous. @throws DiskError
  */
-export function copyContent(from: DiskFile, into: DiskFile, bytes: number): void {
+export function copyFileBytes(from: DiskFile, into: DiskFile, bytes: number): void {
   const block = new Uint8Array(Math.min(blockBytes, Math.max(1, bytes)));
   for (let at = 0; at < bytes;) {
     const n = from.read(block.subarray(0, Math.min(block.length, bytes - at)), at);
@@ -66,7 +66,7 @@ export function copyContent(from: DiskFile, into: DiskFile, bytes: number): void
 }
 
 /** The length of a file without the zeros at its end. */
-export function usedBytes(file: DiskFile): number {
+export function lengthWithoutTrailingZeros(file: DiskFile): number {
   const block = new Uint8Array(blockBytes);
   let end = 0;
   for (let at = 0; ;) {
@@ -80,9 +80,9 @@ export function usedBytes(file: DiskFile): number {
 }
 
 /** Hands a job to a disk thread; returns false when it is closed. */
-export type Submit = (ops: readonly DiskOp[], done: (error: DiskError | undefined) => void) => boolean;
+export type SubmitDiskJob = (ops: readonly DiskOp[], done: (error: DiskError | undefined) => void) => boolean;
 
-export interface Removal {
+export interface BackgroundRemovalOptions {
   readonly disk: Disk;
   readonly dir: string;
   /**
@@ -90,7 +90,7 @@ export interface Removal {
    * leave something there.
    */
   readonly aside: string;
-  readonly submit: Submit;
+  readonly submit: SubmitDiskJob;
   readonly done?: () => void;
 }
 
@@ -98,7 +98,7 @@ export interface Removal {
  * Removes a directory of large files, if it exists. A thread frees their blocks, which takes
  * milliseconds each.
  */
-export function removeInBackground({ disk, dir, aside: wanted, submit, done = () => undefined }: Removal): void {
+export function removeDirInBackground({ disk, dir, aside: wanted, submit, done = () => undefined }: BackgroundRemovalOptions): void {
   let aside = wanted;
   let names: readonly string[];
   try {

@@ -1,26 +1,26 @@
 /** The ranges of keys in requests, and a set of such ranges. */
-import { emptyBytes, isOpenEnd } from '../base/bytes.ts';
+import { emptyBytes, isUnboundedRangeEnd } from '../base/bytes.ts';
 import type { KeyRange } from './backend.ts';
 
 /**
  * Converts a request's `range_end` for the store: undefined for a single key, empty for no upper
  * bound.
  */
-export function storeEnd(rangeEnd: Uint8Array): Uint8Array | undefined {
-  return rangeEnd.length === 0 ? undefined : isOpenEnd(rangeEnd) ? emptyBytes : rangeEnd;
+export function toStoreRangeEnd(rangeEnd: Uint8Array): Uint8Array | undefined {
+  return rangeEnd.length === 0 ? undefined : isUnboundedRangeEnd(rangeEnd) ? emptyBytes : rangeEnd;
 }
 
-export const oneKey = (key: Uint8Array): KeyRange => ({ key, end: undefined });
+export const singleKeyRange = (key: Uint8Array): KeyRange => ({ key, end: undefined });
 /** All keys from `key` on. */
-export const keysFrom = (key: Uint8Array): KeyRange => ({ key, end: emptyBytes });
+export const openEndedKeyRange = (key: Uint8Array): KeyRange => ({ key, end: emptyBytes });
 
-export function storeRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
-  return { key, end: storeEnd(rangeEnd) };
+export function toStoreKeyRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
+  return { key, end: toStoreRangeEnd(rangeEnd) };
 }
 
 /** The range of a watch; an empty key means the lowest one. */
-export function watchRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
-  return storeRange(key.length === 0 ? lowestKey : key, rangeEnd);
+export function toWatchKeyRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
+  return toStoreKeyRange(key.length === 0 ? lowestKey : key, rangeEnd);
 }
 const lowestKey = new Uint8Array(1);
 
@@ -28,7 +28,7 @@ const lowestKey = new Uint8Array(1);
  * A set of half-open ranges `[start, end)`, with keys as latin1 strings, which compare like their
  * bytes. Ranges are merged when they are added, so they are sorted, disjoint and not empty.
  */
-export class RangeSet {
+export class KeyRangeSet {
   readonly #starts: string[] = [];
   readonly #ends: string[] = [];
 
@@ -49,7 +49,7 @@ export class RangeSet {
     ends.splice(first, last - first, end);
   }
 
-  addAll(other: RangeSet): void {
+  addAll(other: KeyRangeSet): void {
     for (let i = 0; i < other.#starts.length; i++) this.add(other.#starts[i] as string, other.#ends[i] as string);
   }
 

@@ -6,18 +6,18 @@ import type { Log, LogFields } from '../base/log.ts';
 import type { Backend } from './backend.ts';
 
 /** @param path  the store's folder, for the log */
-export async function loggedDefragment(
+export async function defragmentWithLogging(
   backend: Backend,
   { log, clock, path }: { readonly log: Log; readonly clock: Clock; readonly path: string },
 ): Promise<void> {
   const start = clock.mono();
   const { sizeBytes, sizeInUseBytes } = backend;
-  log.info('defragmenting', { path, ...databaseSize(backend) });
+  log.info('defragmenting', { path, ...databaseSizeLogFields(backend) });
   await backend.defragment();
   log.info('finished defragmenting directory', {
     path,
     'current-db-size-bytes-diff': backend.sizeBytes - sizeBytes,
-    ...databaseSize(backend, { 'current-db-size-in-use-bytes-diff': backend.sizeInUseBytes - sizeInUseBytes }),
+    ...databaseSizeLogFields(backend, { 'current-db-size-in-use-bytes-diff': backend.sizeInUseBytes - sizeInUseBytes }),
     took: formatDuration(clock.mono() - start),
   });
 }
@@ -26,7 +26,7 @@ export async function loggedDefragment(
  * The size of the store as log fields. @param between  fields to insert between the total size and
  * the size in use
  */
-export function databaseSize(backend: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>, between: LogFields = {}): LogFields {
+export function databaseSizeLogFields(backend: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>, between: LogFields = {}): LogFields {
   const { sizeBytes, sizeInUseBytes } = backend;
   return {
     'current-db-size-bytes': sizeBytes,

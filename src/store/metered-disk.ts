@@ -3,7 +3,7 @@
  * queue. Used for the backend's commits, of which there are a few per second.
  */
 import type { Clock } from '../base/clock.ts';
-import type { Disk, DiskFile, DiskLock, DiskStat, DiskThread, OpenOptions } from '../base/disk.ts';
+import type { Disk, DiskFile, DiskLock, DiskStat, DiskThread, FileOpenOptions } from '../base/disk.ts';
 
 export class MeteredDisk implements Disk {
   readonly #disk: Disk;
@@ -19,7 +19,7 @@ export class MeteredDisk implements Disk {
   mkdir(path: string, mode: number): void {
     this.#disk.mkdir(path, mode);
   }
-  open(path: string, options: OpenOptions): DiskFile {
+  open(path: string, options: FileOpenOptions): DiskFile {
     return this.#disk.open(path, options);
   }
   list(path: string): string[] {

@@ -13,11 +13,11 @@ const partBytesMax = 128 * 1024;
 const frameBytes = 6;
 
 /** The size of a row with `n` bytes in an answer. */
-export function framedBytes(n: number): number {
+export function framedRowBytes(n: number): number {
   return n + (n < 128 ? 2 : n < 16384 ? 3 : n < 2097152 ? 4 : n < 268435456 ? 5 : 6);
 }
 
-export class RowGather {
+export class RangeRowCollector {
   count = 0;
   /** Total size of the collected rows in the answer. */
   bytes = 0;

@@ -3,19 +3,19 @@
  */
 
 /** Maximum number of versions that are taken from the index at a time. */
-export const versionsAtOnce = 256;
+export const versionBatchMax = 256;
 
 export class VersionList {
-  readonly main = new Float64Array(versionsAtOnce);
-  readonly sub = new Uint32Array(versionsAtOnce);
+  readonly main = new Float64Array(versionBatchMax);
+  readonly sub = new Uint32Array(versionBatchMax);
   /**
    * The position of the row, which only the backend can interpret. Valid as long as
    * `Version.position`.
    */
-  readonly segment = new Uint32Array(versionsAtOnce);
-  readonly position = new Uint32Array(versionsAtOnce);
+  readonly segment = new Uint32Array(versionBatchMax);
+  readonly position = new Uint32Array(versionBatchMax);
   /** Size of the stored record; the backend knows which part of it is the row. */
-  readonly size = new Uint32Array(versionsAtOnce);
+  readonly size = new Uint32Array(versionBatchMax);
   count = 0;
 
   add(main: number, sub: number, position: number, size: number, segment = 0): void {
@@ -29,16 +29,16 @@ export class VersionList {
 }
 
 /** Number of lists that are kept for reuse. */
-const sparesMax = 8;
-const spares: VersionList[] = [];
+const pooledListsMax = 8;
+const pooledLists: VersionList[] = [];
 
-/** Returns an empty list. Pass it to `returnList` afterwards, so that it can be reused. */
-export function lendList(): VersionList {
-  const list = spares.pop() ?? new VersionList();
+/** Returns an empty list. Pass it to `releaseVersionList` afterwards, so that it can be reused. */
+export function acquireVersionList(): VersionList {
+  const list = pooledLists.pop() ?? new VersionList();
   list.count = 0;
   return list;
 }
 
-export function returnList(list: VersionList): void {
-  if (spares.length < sparesMax) spares.push(list);
+export function releaseVersionList(list: VersionList): void {
+  if (pooledLists.length < pooledListsMax) pooledLists.push(list);
 }

@@ -5,20 +5,20 @@ import type { Clock } from '../base/clock.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { ServerConfig } from '../server/config/config.ts';
 import { type RunningServer, startServer } from '../server/server.ts';
-import { embeddedOptions } from '../server/start/embedded.ts';
-import type { LeaseClock } from './lease-clock.ts';
-import { MemoryTransport, type Peer } from './memory-transport.ts';
+import { embeddedServerOptions } from '../server/start/embedded.ts';
+import type { TestLeaseClock } from './lease-clock.ts';
+import { MemoryTransport, type MemoryTransportPeer } from './memory-transport.ts';
 
-export interface MemberOptions {
+export interface TestMemberOptions {
   readonly config: ServerConfig;
   readonly listen: boolean;
   readonly clock: Clock;
-  readonly leaseClock: LeaseClock;
+  readonly leaseClock: TestLeaseClock;
   /** All members of the cluster, this one included. */
-  readonly members: readonly ClusterMember[];
+  readonly members: readonly TestClusterMember[];
 }
 
-export class ClusterMember {
+export class TestClusterMember {
   readonly name: string;
   readonly disk: MemoryDisk;
   readonly snapDir: string;
@@ -28,9 +28,9 @@ export class ClusterMember {
   server: RunningServer | undefined;
   /** Why its last start failed, or why it has ended by itself. */
   failure: Error | undefined;
-  readonly #options: MemberOptions;
+  readonly #options: TestMemberOptions;
 
-  constructor(options: MemberOptions) {
+  constructor(options: TestMemberOptions) {
     this.#options = options;
     this.name = options.config.name;
     this.disk = new MemoryDisk(options.clock);
@@ -49,7 +49,7 @@ export class ClusterMember {
     const transport = new MemoryTransport({
       clock,
       own: () => (isCurrent() ? own : undefined),
-      reach: (id) => (isCurrent() ? this.#reach(id) : undefined),
+      reach: (id) => (isCurrent() ? this.#reachablePeer(id) : undefined),
     });
     this.failure = undefined;
     return new Promise((resolve, reject) => {
@@ -62,7 +62,7 @@ export class ClusterMember {
         this.state = 'starting';
         resolve();
       };
-      const options = { ...embeddedOptions(config, clock), disk: this.disk, log: silentLog, leaseClock, listen, transport };
+      const options = { ...embeddedServerOptions(config, clock), disk: this.disk, log: silentLog, leaseClock, listen, transport };
       startServer({ ...options, onBuilt, onFatal: fail }).then(() => {
         if (isCurrent()) this.state = 'serving';
       }, fail);
@@ -86,7 +86,7 @@ export class ClusterMember {
     this.server?.member.loop.wake();
   }
 
-  #reach(id: MemberId): Peer | undefined {
+  #reachablePeer(id: MemberId): MemoryTransportPeer | undefined {
     const peer = this.#options.members.find((m) => m.server?.member.memberId === id);
     if (peer?.server === undefined || !peer.isConnected || this.isIsolated) return undefined;
     return { server: peer.server, disk: peer.disk, snapDir: peer.snapDir };

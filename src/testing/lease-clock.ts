@@ -11,7 +11,7 @@ interface PendingTimer {
   handle?: NodeJS.Timeout;
 }
 
-export class LeaseClock {
+export class TestLeaseClock {
   #skippedMs = 0;
   readonly #timers = new Set<PendingTimer>();
 

@@ -1,17 +1,17 @@
 /** A client's connection to one member of a test cluster. Like a real one, it can break, and is opened again when the member is back. */
 import type { MethodDef } from '../api/gen/methods.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { RunningServer } from '../server/server.ts';
-import { HandlerTable } from '../wire/call.ts';
+import { GrpcHandlerTable } from '../wire/call.ts';
 import type { CallOptions, Channel, ClientStream } from '../wire/channel.ts';
 import { InProcessChannel } from '../wire/in-process.ts';
 
-const dropped: Status = { code: Code.Unavailable, message: 'connection dropped' };
-const refused: Status = { code: Code.Unavailable, message: 'connection refused' };
+const droppedStatus: Status = { code: Code.Unavailable, message: 'connection dropped' };
+const refusedStatus: Status = { code: Code.Unavailable, message: 'connection refused' };
 
-export class MemberChannel implements Channel {
+export class TestMemberChannel implements Channel {
   readonly endpoint: string;
   readonly #reach: () => RunningServer | undefined;
   readonly #onClose: () => void;
@@ -25,8 +25,8 @@ export class MemberChannel implements Channel {
     this.endpoint = endpoint;
     this.#reach = reach;
     this.#onClose = onClose;
-    this.#refusing = new InProcessChannel({ table: new HandlerTable(), clock });
-    this.#refusing.close(refused);
+    this.#refusing = new InProcessChannel({ table: new GrpcHandlerTable(), clock });
+    this.#refusing.close(refusedStatus);
   }
 
   get ready(): boolean {
@@ -34,10 +34,10 @@ export class MemberChannel implements Channel {
   }
 
   connect(): Promise<void> {
-    return this.#dial() === this.#refusing ? Promise.reject(new RpcError(refused, { unsent: true })) : Promise.resolve();
+    return this.#dial() === this.#refusing ? Promise.reject(new RpcError(refusedStatus, { unsent: true })) : Promise.resolve();
   }
 
-  unary<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
+  unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
     return this.#dial().unary(method, request, options);
   }
 
@@ -49,7 +49,7 @@ export class MemberChannel implements Channel {
   drop(): void {
     const open = this.#open;
     this.#open = undefined;
-    open?.close(dropped);
+    open?.close(droppedStatus);
   }
 
   dropIfUnreachable(): void {

@@ -3,34 +3,34 @@ import { MessageCodec } from '../api/gen/raftpb.ts';
 import { errors, type Status } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Disk } from '../base/disk.ts';
-import { serverVersion } from '../base/version.ts';
+import { etcdServerVersion } from '../base/version.ts';
 import type { MemberId, Message } from '../raft/types.ts';
-import type { LeaseInfo, MemberDone } from '../server/consensus/facade.ts';
-import { type PeerHash, peerHashOf, type PeerTransport, type PeerVersion } from '../server/consensus/peer-transport.ts';
+import type { LeaseInfo, MemberChangeCallback } from '../server/consensus/facade.ts';
+import { type PeerKvHash, toPeerKvHash, type PeerTransport, type PeerVersion } from '../server/consensus/peer-transport.ts';
 import type { RunningServer } from '../server/server.ts';
 import { hex16 } from '../server/wal/format.ts';
 import type { BackendView } from '../store/backend.ts';
 import { BoltSnapshot } from '../store/bbolt/bolt-snapshot.ts';
 
-export interface Peer {
+export interface MemoryTransportPeer {
   readonly server: RunningServer;
   readonly disk: Disk;
   readonly snapDir: string;
 }
 
-export interface TransportOptions {
+export interface MemoryTransportOptions {
   readonly clock: Clock;
   /** The sender; undefined once it has stopped. */
   readonly own: () => RunningServer | undefined;
   /** Another member, if the sender can reach it now. */
-  readonly reach: (id: MemberId) => Peer | undefined;
+  readonly reach: (id: MemberId) => MemoryTransportPeer | undefined;
 }
 
 export class MemoryTransport implements PeerTransport {
-  readonly #options: TransportOptions;
+  readonly #options: MemoryTransportOptions;
   readonly #peers = new Set<MemberId>();
 
-  constructor(options: TransportOptions) {
+  constructor(options: MemoryTransportOptions) {
     this.#options = options;
   }
 
@@ -67,13 +67,13 @@ export class MemoryTransport implements PeerTransport {
   }
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
-    this.#askAll(({ member }, answer) => answer({ server: serverVersion, cluster: member.cluster.version ?? 'not_decided' }), done);
+    this.#callAllPeers(({ member }, answer) => answer({ server: etcdServerVersion, cluster: member.cluster.version ?? 'not_decided' }), done);
   }
 
-  hashes(revision: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void): void {
-    this.#askAll(({ member: { kv } }, answer) => {
+  hashes(revision: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void): void {
+    this.#callAllPeers(({ member: { kv } }, answer) => {
       kv.hashByRev(Math.max(revision, 0), (error, hash) =>
-        answer(error === undefined && hash ? peerHashOf(hash, kv.currentRev) : undefined),
+        answer(error === undefined && hash ? toPeerKvHash(hash, kv.currentRev) : undefined),
       );
     }, done);
   }
@@ -82,11 +82,11 @@ export class MemoryTransport implements PeerTransport {
   row(): void {}
 
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {
-    this.#ask(id, (server) => done(server && Buffer.concat([...server.times.encoded(from)])));
+    this.#callPeer(id, (server) => done(server && Buffer.concat([...server.times.encoded(from)])));
   }
 
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
-    this.#ask(leader, (server) => (server?.member.isLeader === true ? server.member.renewLease(id, done) : done(errors.noLeader, 0)));
+    this.#callPeer(leader, (server) => (server?.member.isLeader === true ? server.member.renewLease(id, done) : done(errors.noLeader, 0)));
   }
 
   leaseTimeToLive(
@@ -95,13 +95,13 @@ export class MemoryTransport implements PeerTransport {
     withKeys: boolean,
     done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
   ): void {
-    this.#ask(leader, (server) =>
+    this.#callPeer(leader, (server) =>
       server?.member.isLeader === true ? server.member.leaseTimeToLive(id, withKeys, done) : done(errors.noLeader, undefined),
     );
   }
 
-  promoteMember(leader: MemberId, id: MemberId, done: MemberDone): void {
-    this.#ask(leader, (server) => (server === undefined ? done(errors.noLeader, undefined) : server.member.promoteMember(id, done)));
+  promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
+    this.#callPeer(leader, (server) => (server === undefined ? done(errors.noLeader, undefined) : server.member.promoteMember(id, done)));
   }
 
   stop(): void {}
@@ -128,13 +128,13 @@ export class MemoryTransport implements PeerTransport {
   }
 
   /** Calls `handle` in a later turn, with the member if it can be reached then. */
-  #ask(id: MemberId, handle: (server: RunningServer | undefined) => void): void {
+  #callPeer(id: MemberId, handle: (server: RunningServer | undefined) => void): void {
     this.#options.clock.defer(() => {
       if (this.#options.own() !== undefined) handle(this.#options.reach(id)?.server);
     });
   }
 
-  #askAll<T>(
+  #callAllPeers<T>(
     handle: (server: RunningServer, answer: (value: T | undefined) => void) => void,
     done: (answers: ReadonlyMap<MemberId, T | undefined>) => void,
   ): void {
@@ -145,7 +145,7 @@ export class MemoryTransport implements PeerTransport {
       const answer = (value: T | undefined): void => {
         if (answers.set(id, value).size === ids.length) done(answers);
       };
-      this.#ask(id, (server) => (server === undefined ? answer(undefined) : handle(server, answer)));
+      this.#callPeer(id, (server) => (server === undefined ? answer(undefined) : handle(server, answer)));
     }
   }
 }

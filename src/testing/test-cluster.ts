@@ -6,16 +6,16 @@ import { type AddressInfo, createServer } from 'node:net';
 import type { RaftRequest } from '../api/proposal.ts';
 import { RpcError } from '../api/status.ts';
 import { Client } from '../client/client.ts';
-import { checkOptions, type Known } from '../client/known-options.ts';
+import { validateOptions, type OptionSchema } from '../client/known-options.ts';
 import type { ClientOptions } from '../client/options.ts';
-import { spareAddresses } from '../host/address-space.ts';
+import { conserveAddressSpace } from '../host/address-space.ts';
 import { RealClock } from '../host/real-clock.ts';
 import type { Member } from '../server/consensus/member.ts';
-import { onComplete } from '../server/consensus/proposals.ts';
-import { embeddedConfig } from '../server/start/embedded.ts';
-import { ClusterMember } from './cluster-member.ts';
-import { LeaseClock } from './lease-clock.ts';
-import { MemberChannel } from './member-channel.ts';
+import { completionFromCallback } from '../server/consensus/proposals.ts';
+import { buildEmbeddedConfig } from '../server/start/embedded.ts';
+import { TestClusterMember } from './cluster-member.ts';
+import { TestLeaseClock } from './lease-clock.ts';
+import { TestMemberChannel } from './member-channel.ts';
 
 const membersMax = 9;
 /** Longest wait for the cluster to settle, ms. It takes milliseconds, unless the machine is overloaded. */
@@ -33,7 +33,7 @@ export interface ClusterOptions {
   readonly flags?: Readonly<Record<string, string | number | boolean>> | undefined;
 }
 
-const knownOptions = { members: 'number', listen: 'boolean', flags: true } as const satisfies Known<ClusterOptions>;
+const knownOptions = { members: 'number', listen: 'boolean', flags: true } as const satisfies OptionSchema<ClusterOptions>;
 
 /**
  * Starts a cluster in this process; resolves once all members serve.
@@ -54,11 +54,11 @@ export class TestCluster {
   readonly members: readonly string[];
   /** The members' client URLs, in the same order; empty without `listen`. They stay the same after a restart. */
   readonly endpoints: readonly string[];
-  readonly #members: ClusterMember[] = [];
+  readonly #members: TestClusterMember[] = [];
   readonly #clients = new Set<Client>();
-  readonly #channels = new Set<MemberChannel>();
+  readonly #channels = new Set<TestMemberChannel>();
   readonly #clock = new RealClock();
-  readonly #leaseClock = new LeaseClock();
+  readonly #leaseClock = new TestLeaseClock();
   /** The members' own timers do not keep the process alive. */
   readonly #keepAlive: NodeJS.Timeout;
   /** Actions run one after another. */
@@ -74,9 +74,9 @@ export class TestCluster {
     const peerUrl = (name: string): string => `http://${name}.invalid:2380`;
     for (const [i, name] of names.entries()) {
       const cluster = { 'initial-cluster': names.map((n) => `${n}=${peerUrl(n)}`).join(), 'initial-advertise-peer-urls': peerUrl(name) };
-      const config = embeddedConfig({ name, url: endpoints[i] ?? 'http://127.0.0.1:0', flags: { ...flags, ...cluster } });
+      const config = buildEmbeddedConfig({ name, url: endpoints[i] ?? 'http://127.0.0.1:0', flags: { ...flags, ...cluster } });
       const shared = { clock: this.#clock, leaseClock: this.#leaseClock, members: this.#members };
-      this.#members.push(new ClusterMember({ config: { ...config, listenPeerUrls: [] }, listen: endpoints.length > 0, ...shared }));
+      this.#members.push(new TestClusterMember({ config: { ...config, listenPeerUrls: [] }, listen: endpoints.length > 0, ...shared }));
     }
     this.client = this.connect();
     this.#keepAlive = setInterval(() => {}, 1 << 30);
@@ -85,11 +85,11 @@ export class TestCluster {
   /** Called by `startCluster`. @internal */
   static async start(options: ClusterOptions): Promise<TestCluster> {
     if (typeof options !== 'object') throw new TypeError('startCluster takes options: startCluster({ members: 3 })');
-    checkOptions(options, knownOptions, 'startCluster');
+    validateOptions(options, knownOptions, 'startCluster');
     const { members = 3, listen = false, flags } = options;
     if (!Number.isInteger(members) || members < 1 || members > membersMax)
       throw new TypeError(`members must be a whole number from 1 to ${membersMax}, not ${members}`);
-    spareAddresses();
+    conserveAddressSpace();
     const names = Array.from({ length: members }, (_, i) => `m${i + 1}`);
     const cluster = new TestCluster(names, listen ? await findFreeUrls(members) : [], flags);
     try {
@@ -122,9 +122,9 @@ export class TestCluster {
     const { member: only, ...rest } = options;
     const connect: ClientOptions['connect'] = ({ text }) => {
       const member = this.#members.find((m) => m.name === text);
-      const reach = (): ClusterMember['server'] =>
+      const reach = (): TestClusterMember['server'] =>
         member?.state === 'serving' && (only === text || !member.isIsolated) ? member.server : undefined;
-      const channel: MemberChannel = new MemberChannel(text, this.#clock, reach, () => this.#channels.delete(channel));
+      const channel: TestMemberChannel = new TestMemberChannel(text, this.#clock, reach, () => this.#channels.delete(channel));
       this.#channels.add(channel);
       return channel;
     };
@@ -221,7 +221,7 @@ export class TestCluster {
     return this.close();
   }
 
-  get #leader(): ClusterMember | undefined {
+  get #leader(): TestClusterMember | undefined {
     const connected = this.#members.filter((m) => m.isConnected || (this.#members.length === 1 && m.server !== undefined));
     if (2 * connected.length <= this.#members.length) return undefined;
     const leaders = connected.filter((m) => m.server?.member.isLeader === true);
@@ -285,7 +285,7 @@ export class TestCluster {
     for (const channel of this.#channels) channel.dropIfUnreachable();
   }
 
-  #find(name: string): ClusterMember {
+  #find(name: string): TestClusterMember {
     const member = this.#members.find((m) => m.name === name);
     if (member === undefined) throw new TypeError(`the cluster has no member ${String(name)}; its members are ${this.members.join(', ')}`);
     return member;
@@ -298,7 +298,7 @@ export class TestCluster {
 
 function proposeAsRoot(member: Member, request: RaftRequest): Promise<void> {
   return new Promise((resolve, reject) => {
-    const complete = onComplete((error) => (error === undefined ? resolve() : reject(new RpcError(error))));
+    const complete = completionFromCallback((error) => (error === undefined ? resolve() : reject(new RpcError(error))));
     member.propose(request, member.auth.rootInfo(), complete);
   });
 }

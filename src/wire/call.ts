@@ -13,9 +13,9 @@ import type { CallSpan } from '../base/trace.ts';
 /**
  * Names are in lower case; a `-bin` value is bytes. Several values of one name keep their order.
  */
-export type Metadata = ReadonlyMap<string, readonly (string | Uint8Array)[]>;
+export type CallMetadata = ReadonlyMap<string, readonly (string | Uint8Array)[]>;
 
-export interface PeerInfo {
+export interface CallPeerInfo {
   /** `ip:port`, a socket path, or `in-process`. */
   readonly address: string;
   /**
@@ -41,8 +41,8 @@ export interface PeerInfo {
 
 interface CallBase {
   readonly method: MethodDef;
-  readonly metadata: Metadata;
-  readonly peer: PeerInfo;
+  readonly metadata: CallMetadata;
+  readonly peer: CallPeerInfo;
   /** On the monotonic clock, in ms; Infinity when the call has no deadline. */
   readonly deadline: number;
   readonly cancelled: boolean;
@@ -147,19 +147,19 @@ export type UnaryHandler<Req = never, Res = never> = (call: UnaryCall<Req, Res>)
 export type StreamHandler<Req = never, Res = never> = (call: StreamCall<Req, Res>) => void;
 
 /** Whether the answers of a method are short: always, never, or for some requests. */
-export type Short<Req = never> = boolean | ((request: Req) => boolean);
+export type ShortResponseRule<Req = never> = boolean | ((request: Req) => boolean);
 
 /** The handlers of a server, by gRPC path. Calls to other paths are answered with Unimplemented. */
-export class HandlerTable {
-  readonly unary = new Map<string, { method: MethodDef; handler: UnaryHandler<unknown, unknown>; short: Short }>();
+export class GrpcHandlerTable {
+  readonly unary = new Map<string, { method: MethodDef; handler: UnaryHandler<unknown, unknown>; short: ShortResponseRule }>();
   readonly streams = new Map<string, { method: MethodDef; handler: StreamHandler<unknown, unknown> }>();
 
   /**
    * `short`: the answers are never much larger than the requests, so they need not wait while much
    * output is pending; or tells this of a request.
    */
-  addUnary<Req, Res>(method: MethodDef<Req, Res>, handler: UnaryHandler<Req, Res>, short: Short<Req> = false): void {
-    const entry = { method: method as MethodDef, handler: handler as unknown as UnaryHandler<unknown, unknown>, short: short as Short };
+  addUnary<Req, Res>(method: MethodDef<Req, Res>, handler: UnaryHandler<Req, Res>, short: ShortResponseRule<Req> = false): void {
+    const entry = { method: method as MethodDef, handler: handler as unknown as UnaryHandler<unknown, unknown>, short: short as ShortResponseRule };
     this.unary.set(method.path, entry);
   }
 
@@ -169,7 +169,7 @@ export class HandlerTable {
 }
 
 /** Methods without a stream of requests that may wait for other clients. */
-const lastingPaths: ReadonlySet<string> = new Set([
+const longLivedPaths: ReadonlySet<string> = new Set([
   '/v3lockpb.Lock/Lock',
   '/v3electionpb.Election/Campaign',
   '/v3electionpb.Election/Observe',
@@ -177,6 +177,6 @@ const lastingPaths: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a call may last for as long as its client is connected. */
-export function isLasting(method: MethodDef): boolean {
-  return method.requestStream || lastingPaths.has(method.path);
+export function isLongLivedMethod(method: MethodDef): boolean {
+  return method.requestStream || longLivedPaths.has(method.path);
 }

@@ -32,7 +32,7 @@ export interface ChannelTls extends TlsMaterial {
 }
 
 /** Replaces the certificates by the current ones. If these cannot be read, keeps the first ones. */
-export function currentTls(tls: ChannelTls | undefined): ChannelTls | undefined {
+export function reloadChannelTls(tls: ChannelTls | undefined): ChannelTls | undefined {
   try {
     return tls?.renew === undefined ? tls : { ...tls, ...tls.renew() };
   } catch {
@@ -74,11 +74,11 @@ const keepaliveMinMs = 10_000;
 /** The longest time that Node's timers accept. */
 export const timerMsMax = 2 ** 31 - 1;
 
-export function pingPeriodMs(askedMs: number): number {
+export function clientPingIntervalMs(askedMs: number): number {
   return Math.min(Math.max(askedMs, keepaliveMinMs), timerMsMax);
 }
 
-export function pingTimeoutMs(askedMs: number): number {
+export function clientPingTimeoutMs(askedMs: number): number {
   return Math.min(askedMs, timerMsMax);
 }
 
@@ -87,10 +87,10 @@ export function pingTimeoutMs(askedMs: number): number {
  * checks whether the other end still exists. It also finds servers that vanished while no call was
  * open and no ping was sent.
  */
-export const tcpKeepalive = { keepAlive: true, keepAliveInitialDelay: 15_000 } as const;
+export const tcpKeepaliveOptions = { keepAlive: true, keepAliveInitialDelay: 15_000 } as const;
 
 /** Splits a TCP target into host and port. An IPv6 address may have brackets. */
-export function hostPort(address: string): { readonly host: string; readonly port: number } {
+export function splitTcpAddress(address: string): { readonly host: string; readonly port: number } {
   const bracketed = /^\[([^\]]*)\](?::(\d+))?$/.exec(address);
   if (bracketed !== null) return { host: bracketed[1] ?? '', port: Number(bracketed[2] ?? 2379) };
   const cut = address.lastIndexOf(':');
@@ -102,7 +102,7 @@ export function hostPort(address: string): { readonly host: string; readonly por
  * The `:authority` of calls, as in etcd's client: the address, or for a unix socket the last part
  * of its path.
  */
-export function authorityOf(target: ChannelTarget): string {
+export function authorityHeader(target: ChannelTarget): string {
   return target.unix ? basename(target.address).replace(/[^!-~]+/g, encodeURIComponent) : target.address;
 }
 
@@ -110,36 +110,36 @@ export function authorityOf(target: ChannelTarget): string {
  * The name that the server's certificate must have, unless another one is given. A socket path may
  * contain one: `…/name:port`.
  */
-export function verifiedName(target: ChannelTarget): string {
-  if (!target.unix) return hostPort(target.address).host;
+export function expectedServerName(target: ChannelTarget): string {
+  if (!target.unix) return splitTcpAddress(target.address).host;
   const name = basename(target.address);
-  return name.includes(':') ? hostPort(name).host : 'localhost';
+  return name.includes(':') ? splitTcpAddress(name).host : 'localhost';
 }
 
 /** Errors that the caller itself causes, with grpc-go's texts. */
 export const canceledStatus: Status = errors.contextCanceled;
-export const deadlineStatus: Status = errors.contextDeadlineExceeded;
-export const closedStatus: Status = { code: Code.Canceled, message: 'grpc: the client connection is closing' };
+export const deadlineExceededStatus: Status = errors.contextDeadlineExceeded;
+export const channelClosedStatus: Status = { code: Code.Canceled, message: 'grpc: the client connection is closing' };
 
-export const drainingStatus: Status = { code: Code.Unavailable, message: 'the connection is draining' };
+export const channelDrainingStatus: Status = { code: Code.Unavailable, message: 'the connection is draining' };
 
-export function sendTooLarge(bytes: number, bytesMax: number): Status {
+export function sendTooLargeStatus(bytes: number, bytesMax: number): Status {
   return { code: Code.ResourceExhausted, message: `trying to send message larger than max (${bytes} vs. ${bytesMax})` };
 }
 
 /** An answer without the message that a unary call needs. */
-export const noMessage: Status = { code: Code.Internal, message: 'cardinality violation: received no response message' };
-export const compressed: Status = { code: Code.Internal, message: 'grpc: compressed flag set with identity or empty encoding' };
-export const noTrailers: Status = { code: Code.Internal, message: 'server closed the stream without sending trailers' };
+export const missingResponseStatus: Status = { code: Code.Internal, message: 'cardinality violation: received no response message' };
+export const unexpectedCompressionStatus: Status = { code: Code.Internal, message: 'grpc: compressed flag set with identity or empty encoding' };
+export const missingTrailersStatus: Status = { code: Code.Internal, message: 'server closed the stream without sending trailers' };
 
-export function receiveTooLarge(bytes: number, bytesMax: number): Status {
+export function receiveTooLargeStatus(bytes: number, bytesMax: number): Status {
   return { code: Code.ResourceExhausted, message: `grpc: received message larger than max (${bytes} vs. ${bytesMax})` };
 }
 
-export function unreachable(reason: string): Status {
+export function dialErrorStatus(reason: string): Status {
   return { code: Code.Unavailable, message: `connection error: desc = "transport: Error while dialing: ${reason}"` };
 }
 
-export function undecodable(reason: string): Status {
+export function decodeErrorStatus(reason: string): Status {
   return { code: Code.Internal, message: `grpc: failed to unmarshal the received message: ${reason}` };
 }

@@ -1,6 +1,6 @@
 /** A connection to one endpoint as the client library uses it, independent of the binding. */
 import type { MethodDef } from '../api/gen/methods.ts';
-import type { Init } from '../api/proto-io.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 import type { Status } from '../api/status.ts';
 
 /** Options of every call. */
@@ -36,7 +36,7 @@ export interface Channel {
    * until the call's timeout. If none can be opened within the channel's `connectTimeoutMs`, the
    * error is Unavailable with `unsent` set.
    */
-  unary<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res>;
+  unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res>;
   /** Opens a stream. For server streaming, send one message and call `halfClose`. */
   stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): ClientStream<Req, Res>;
   /** Ends open calls with Cancelled. */
@@ -49,7 +49,7 @@ export interface Channel {
 }
 
 export interface ClientStream<Req, Res> {
-  send(request: Init<Req>): void;
+  send(request: MessageInit<Req>): void;
   halfClose(): void;
   cancel(): void;
   onMessage: ((message: Res) => void) | undefined;

@@ -7,47 +7,47 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { createSecureContext, type PeerCertificate, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { asBuffer } from '../base/bytes.ts';
-import { chainWords, deservesSecondLook, nameFault, presentedWith, standsFor, TrustedCertificates } from '../base/certificate-chain.ts';
+import { opensslErrorToGoText, shouldReverifyByGoRules, hostnameMismatchText, peerCertificateChain, isCertValidForHost, TrustedCertificates } from '../base/certificate-chain.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
-import { systemAuthorities } from './system-authorities.ts';
+import { loadSystemCAs } from './system-authorities.ts';
 
 /** A channel's certificates, read again for each new connection. */
-export class RenewedTls {
+export class ReloadingClientTls {
   readonly #tls: ChannelTls | undefined;
-  readonly #more: Pick<SecureContextOptions, 'ciphers'>;
-  #last: ClientTls | undefined;
-  #lastOf: TlsMaterial = {};
+  readonly #extraOptions: Pick<SecureContextOptions, 'ciphers'>;
+  #last: ClientTlsContext | undefined;
+  #lastMaterial: TlsMaterial = {};
 
   constructor(tls: ChannelTls | undefined, more: Pick<SecureContextOptions, 'ciphers'> = {}) {
     this.#tls = tls;
-    this.#more = more;
+    this.#extraOptions = more;
   }
 
   /**
    * The current certificates. If they cannot be used, the previous ones.
    * @throws Node's error when there are no previous ones
    */
-  current(): ClientTls {
+  current(): ClientTlsContext {
     try {
-      return this.#of({ ...this.#tls, ...this.#tls?.renew?.() });
+      return this.#contextFor({ ...this.#tls, ...this.#tls?.renew?.() });
     } catch (error) {
       // Another program may be writing the files: the new certificate is there, its key not yet.
       if (this.#tls?.renew === undefined) throw error;
-      return this.#last ?? this.#of(this.#tls);
+      return this.#last ?? this.#contextFor(this.#tls);
     }
   }
 
-  #of(tls: ChannelTls | undefined): ClientTls {
+  #contextFor(tls: ChannelTls | undefined): ClientTlsContext {
     const { ca, cert, key } = tls ?? {};
-    const of = this.#lastOf;
-    if (this.#last !== undefined && same(ca, of.ca) && same(cert, of.cert) && same(key, of.key)) return this.#last;
-    this.#last = new ClientTls(tls, this.#more);
-    this.#lastOf = { ca, cert, key };
+    const of = this.#lastMaterial;
+    if (this.#last !== undefined && isSamePem(ca, of.ca) && isSamePem(cert, of.cert) && isSamePem(key, of.key)) return this.#last;
+    this.#last = new ClientTlsContext(tls, this.#extraOptions);
+    this.#lastMaterial = { ca, cert, key };
     return this.#last;
   }
 }
 
-function same(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+function isSamePem(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
   return a === b || (a !== undefined && b !== undefined && asBuffer(a).equals(b));
 }
 
@@ -55,16 +55,16 @@ function same(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
  * The last context without a client certificate. To parse the system's authorities takes 40 ms, and
  * `doctor` opens a dozen connections: on a busy machine their timeouts would pass meanwhile.
  */
-let anonymous: (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;
+let cachedAnonymousContext: (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;
 
 function anonymousContext(options: SecureContextOptions): SecureContext {
   const { ca, ciphers } = options;
-  if (anonymous === undefined || anonymous.ca !== ca || anonymous.ciphers !== ciphers)
-    anonymous = { ca, ciphers, context: createSecureContext(options) };
-  return anonymous.context;
+  if (cachedAnonymousContext === undefined || cachedAnonymousContext.ca !== ca || cachedAnonymousContext.ciphers !== ciphers)
+    cachedAnonymousContext = { ca, ciphers, context: createSecureContext(options) };
+  return cachedAnonymousContext.context;
 }
 
-export class ClientTls {
+export class ClientTlsContext {
   readonly context: SecureContext;
   readonly #ca: string | undefined;
   #trusted: TrustedCertificates | undefined;
@@ -77,7 +77,7 @@ export class ClientTls {
     const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : asBuffer(b));
     // Without verification, the system's authorities need not be read.
     const unverified = tls?.insecureSkipVerify === true;
-    this.#ca = tls?.ca !== undefined ? asBuffer(tls.ca).toString('latin1') : unverified ? undefined : systemAuthorities();
+    this.#ca = tls?.ca !== undefined ? asBuffer(tls.ca).toString('latin1') : unverified ? undefined : loadSystemCAs();
     const options: SecureContextOptions & { allowPartialTrustChain: boolean } = {
       ...more,
       ca: this.#ca,
@@ -97,11 +97,11 @@ export class ClientTls {
     if (certificate === undefined) return 'tls: no certificate';
     const host = { name, isAddress: isIP(name) !== 0 };
     let wrong: string | undefined;
-    if (!standsFor(certificate, host)) wrong = nameFault(certificate, host);
+    if (!isCertValidForHost(certificate, host)) wrong = hostnameMismatchText(certificate, host);
     else if (socket.authorized) return undefined;
-    else if (deservesSecondLook(socket.authorizationError))
-      wrong = this.#pool().fault(certificate, presentedWith(certificate), { usage: 'server', nowMs: Date.now() });
-    else wrong = chainWords(socket.authorizationError, certificate, Date.now());
+    else if (shouldReverifyByGoRules(socket.authorizationError))
+      wrong = this.#pool().fault(certificate, peerCertificateChain(certificate), { usage: 'server', nowMs: Date.now() });
+    else wrong = opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
     return wrong === undefined ? undefined : `tls: failed to verify certificate: ${wrong}`;
   }
 
@@ -120,8 +120,8 @@ export class ClientTls {
 }
 
 /** For `checkServerIdentity`: considers only the certificate's alternative names. */
-export function identityFault(name: string, certificate: PeerCertificate): Error | undefined {
+export function verifyServerIdentity(name: string, certificate: PeerCertificate): Error | undefined {
   const x509 = new X509Certificate(certificate.raw);
   const host = { name, isAddress: isIP(name) !== 0 };
-  return standsFor(x509, host) ? undefined : new Error(`tls: failed to verify certificate: ${nameFault(x509, host)}`);
+  return isCertValidForHost(x509, host) ? undefined : new Error(`tls: failed to verify certificate: ${hostnameMismatchText(x509, host)}`);
 }

@@ -2,15 +2,15 @@
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { asBuffer } from '../base/bytes.ts';
-import { currentTls, type ChannelTls } from './channel-options.ts';
+import { reloadChannelTls, type ChannelTls } from './channel-options.ts';
 
 /** Longest wait for an answer, ms. */
 const timeoutMs = 10_000;
 
-export function fetchText(url: string, tls: ChannelTls | undefined): Promise<string> {
+export function httpGetText(url: string, tls: ChannelTls | undefined): Promise<string> {
   const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : asBuffer(b));
   return new Promise((resolve, reject) => {
-    const { ca, cert, key, insecureSkipVerify } = currentTls(tls) ?? {};
+    const { ca, cert, key, insecureSkipVerify } = reloadChannelTls(tls) ?? {};
     const options = url.startsWith('https:')
       ? { ca: pem(ca), cert: pem(cert), key: pem(key), rejectUnauthorized: insecureSkipVerify !== true }
       : {};

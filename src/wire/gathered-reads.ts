@@ -25,14 +25,14 @@ const gatheredBytesMax = 256 * 1024;
 const bufferBytes = 512 * 1024;
 const readBytesMin = 64 * 1024;
 
-export class GatheredReads {
+export class SocketReadBatcher {
   /** An option for `connect` of `node:net` and `node:tls`. */
   readonly onread: OnReadOpts = {
-    buffer: () => this.#room(),
+    buffer: () => this.#freeSpace(),
     callback: (bytes) => {
       this.#used += bytes;
       this.#newBytes += bytes;
-      this.#lookSoon();
+      this.#scheduleCheck();
       // False pauses the socket. Over TLS, everything that is already decrypted still follows.
       return this.#newBytes < gatheredBytesMax;
     },
@@ -48,8 +48,8 @@ export class GatheredReads {
   #pauseBytes = pauseBytesMin;
   /** What the current pause should bring. */
   #expectedBytes = 0;
-  #isLooking = false;
-  #lookedAt = performance.now();
+  #isCheckScheduled = false;
+  #checkedAt = performance.now();
   #processedAt = -Infinity;
   #socket: Socket | undefined;
   #take: (bytes: Buffer) => void = () => undefined;
@@ -65,11 +65,11 @@ export class GatheredReads {
     this.#take = take;
     // Over TLS, the end may be reported in the same turn as the last bytes.
     for (const event of ['end', 'error', 'close']) socket.on(event, () => this.#process());
-    this.#lookSoon();
+    this.#scheduleCheck();
   }
 
   /** The part of the buffer into which the next read goes. */
-  #room(): Buffer {
+  #freeSpace(): Buffer {
     if (this.#buffer.length - this.#used < readBytesMin) {
       if (this.#used > this.#from) this.#full.push(this.#buffer.subarray(this.#from, this.#used));
       this.#buffer = Buffer.allocUnsafeSlow(bufferBytes);
@@ -79,16 +79,16 @@ export class GatheredReads {
   }
 
   /** Looks after everything that can be read in this turn of the event loop. */
-  #lookSoon(): void {
-    if (this.#isLooking || this.#socket === undefined) return;
-    this.#isLooking = true;
+  #scheduleCheck(): void {
+    if (this.#isCheckScheduled || this.#socket === undefined) return;
+    this.#isCheckScheduled = true;
     setImmediate(() => {
-      this.#isLooking = false;
-      this.#look(this.#socket as Socket);
+      this.#isCheckScheduled = false;
+      this.#check(this.#socket as Socket);
     });
   }
 
-  #look(socket: Socket): void {
+  #check(socket: Socket): void {
     const gathered = this.#gatheredBytes;
     if (gathered === 0) return;
     const now = performance.now();
@@ -98,19 +98,19 @@ export class GatheredReads {
     const untilDueMs = isDue ? this.#gatherMs : this.#gatherMs - waitedMs;
     if (this.#newBytes < this.#expectedBytes * enoughShare) this.#pauseBytes = Math.max(pauseBytesMin, this.#newBytes / 2);
     else if (this.#expectedBytes > 0) this.#pauseBytes = Math.min(pauseBytesMax, this.#pauseBytes * pauseGrowth);
-    const bytesPerMs = this.#newBytes / Math.max(1, now - this.#lookedAt);
+    const bytesPerMs = this.#newBytes / Math.max(1, now - this.#checkedAt);
     const pauseMs = Math.min(untilDueMs, this.#pauseBytes / Math.max(1, bytesPerMs));
     this.#expectedBytes = pauseMs < 1 ? 0 : pauseMs * bytesPerMs;
-    this.#lookedAt = now;
+    this.#checkedAt = now;
     this.#newBytes = 0;
     if (pauseMs < 1) {
       socket.resume();
-      if (!isDue) this.#lookSoon();
+      if (!isDue) this.#scheduleCheck();
     } else {
       socket.pause();
       setTimeout(() => {
         socket.resume();
-        this.#lookSoon();
+        this.#scheduleCheck();
       }, pauseMs);
     }
     if (isDue) this.#process();

@@ -16,31 +16,31 @@ import {
 import { isIP, type Socket } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import type { MethodDef } from '../api/gen/methods.ts';
-import { DecodeError, type Codec, type Init } from '../api/proto-io.ts';
+import { ProtoDecodeError, type ProtoCodec, type MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
 import { asBuffer } from '../base/bytes.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
-import { identityFault, RenewedTls } from './client-tls.ts';
-import { ErrorCode } from './h2/frames.ts';
+import { verifyServerIdentity, ReloadingClientTls } from './client-tls.ts';
+import { Http2ErrorCode } from './h2/frames.ts';
 import { OpenCalls } from './open-calls.ts';
-import { statusOfReset } from './reset-status.ts';
+import { rstStreamToGrpcStatus } from './reset-status.ts';
 import {
-  authorityOf,
+  authorityHeader,
   canceledStatus,
-  compressed,
-  closedStatus,
-  deadlineStatus,
-  hostPort,
-  noMessage,
-  noTrailers,
-  pingPeriodMs,
-  pingTimeoutMs,
-  receiveTooLarge,
-  sendTooLarge,
-  tcpKeepalive,
-  undecodable,
-  unreachable,
-  verifiedName,
+  unexpectedCompressionStatus,
+  channelClosedStatus,
+  deadlineExceededStatus,
+  splitTcpAddress,
+  missingResponseStatus,
+  missingTrailersStatus,
+  clientPingIntervalMs,
+  clientPingTimeoutMs,
+  receiveTooLargeStatus,
+  sendTooLargeStatus,
+  tcpKeepaliveOptions,
+  decodeErrorStatus,
+  dialErrorStatus,
+  expectedServerName,
   type ChannelOptions,
   type ChannelTarget,
   type ChannelTls,
@@ -71,8 +71,8 @@ const waitMs = 200;
  * How long to wait for grpc-js's error from its last attempt to connect, ms; shorter if the
  * caller's timeout ends before.
  */
-const whyMs = 250;
-const whyLateMs = 20;
+const connectErrorWaitMs = 250;
+const connectErrorLateMs = 20;
 
 class GrpcJsChannel implements Channel {
   readonly endpoint: string;
@@ -85,10 +85,10 @@ class GrpcJsChannel implements Channel {
   constructor(target: ChannelTarget, options: ChannelOptions) {
     this.endpoint = target.text;
     this.#options = options;
-    const serverName = serverNameOf(target, options.tls);
+    const serverName = chooseServerName(target, options.tls);
     this.#client = new Client(
       target.unix ? `unix:${target.address}` : target.address,
-      credentialsOf(target, options.tls, this.#connections),
+      createChannelCredentials(target, options.tls, this.#connections),
       {
         'grpc.max_send_message_length': -1,
         'grpc.max_receive_message_length': options.receiveBytesMax,
@@ -100,13 +100,13 @@ class GrpcJsChannel implements Channel {
         'grpc.enable_retries': 0,
         'grpc.use_local_subchannel_pool': 1,
         'grpc.service_config_disable_resolution': 1,
-        'grpc.default_authority': authorityOf(target),
+        'grpc.default_authority': authorityHeader(target),
         'grpc.enable_http_proxy': mayUseProxy(target) ? 1 : 0,
         ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
         ...(options.keepaliveMs > 0
           ? {
-              'grpc.keepalive_time_ms': pingPeriodMs(options.keepaliveMs),
-              'grpc.keepalive_timeout_ms': pingTimeoutMs(options.keepaliveTimeoutMs),
+              'grpc.keepalive_time_ms': clientPingIntervalMs(options.keepaliveMs),
+              'grpc.keepalive_timeout_ms': clientPingTimeoutMs(options.keepaliveTimeoutMs),
               'grpc.keepalive_permit_without_calls': options.keepaliveWithoutCalls === true ? 1 : 0,
             }
           : {}),
@@ -114,22 +114,22 @@ class GrpcJsChannel implements Channel {
     );
   }
 
-  async unary<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+  async unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     const body = asBuffer(method.request.encode(request));
-    if (body.length > this.#options.sendBytesMax) throw new RpcError(sendTooLarge(body.length, this.#options.sendBytesMax));
+    if (body.length > this.#options.sendBytesMax) throw new RpcError(sendTooLargeStatus(body.length, this.#options.sendBytesMax));
     const deadline = options.timeoutMs === undefined ? Infinity : Date.now() + options.timeoutMs;
     if (options.signal?.aborted === true) throw new RpcError(canceledStatus, { unsent: true });
     const { refusal } = this.#open;
     if (refusal !== undefined) throw new RpcError(refusal, { unsent: true });
-    const metadata = metadataOf(options);
+    const metadata = toGrpcJsMetadata(options);
     if (!this.ready) await this.#connect(deadline, options.signal);
-    if (this.#open.closed) throw new RpcError(closedStatus, { unsent: true });
+    if (this.#open.closed) throw new RpcError(channelClosedStatus, { unsent: true });
     return new Promise<Res>((resolve, reject) => {
       let canceled = false;
       const call = this.#client.makeUnaryRequest(
         method.path,
         (b: Buffer) => b,
-        (b: Buffer) => decoded(method.response, b),
+        (b: Buffer) => decodeOrError(method.response, b),
         body,
         metadata,
         deadline === Infinity ? {} : { deadline },
@@ -137,8 +137,8 @@ class GrpcJsChannel implements Channel {
           this.#open.forget(handle);
           options.signal?.removeEventListener('abort', abort);
           if (error !== null) {
-            const unsent = notTaken(error);
-            const status = unsent ? statusOfReset(ErrorCode.refusedStream) : localStatus(error, canceled, this.#open.closed, deadline);
+            const unsent = wasNotProcessed(error);
+            const status = unsent ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream) : localStatus(error, canceled, this.#open.closed, deadline);
             reject(new RpcError(status, { cause: error, unsent }));
           } else if (response instanceof RpcError) reject(response);
           else resolve(response as Res);
@@ -162,7 +162,7 @@ class GrpcJsChannel implements Channel {
     try {
       if (options.signal?.aborted === true) throw new RpcError(canceledStatus);
       if (this.#open.refusal !== undefined) throw new RpcError(this.#open.refusal);
-      metadata = metadataOf(options);
+      metadata = toGrpcJsMetadata(options);
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       stream.failSoon(error.status);
@@ -176,7 +176,7 @@ class GrpcJsChannel implements Channel {
       const call = this.#client.makeBidiStreamRequest(
         method.path,
         (b: Buffer) => b,
-        (b: Buffer) => decoded(method.response, b),
+        (b: Buffer) => decodeOrError(method.response, b),
         metadata,
         deadline === Infinity ? {} : { deadline },
       );
@@ -187,7 +187,7 @@ class GrpcJsChannel implements Channel {
     if (this.ready) open();
     else {
       this.#connect(deadline, undefined).then(open, (error: unknown) =>
-        stream.failSoon(error instanceof RpcError ? error.status : unreachable(String(error))),
+        stream.failSoon(error instanceof RpcError ? error.status : dialErrorStatus(String(error))),
       );
     }
     return stream;
@@ -227,7 +227,7 @@ class GrpcJsChannel implements Channel {
    * shorter; Canceled
    */
   #connect(deadline: number, signal: AbortSignal | undefined): Promise<void> {
-    if (this.#open.closed) return Promise.reject(new RpcError(this.#open.refusal ?? closedStatus, { unsent: true }));
+    if (this.#open.closed) return Promise.reject(new RpcError(this.#open.refusal ?? channelClosedStatus, { unsent: true }));
     const giveUp = Date.now() + this.#options.connectTimeoutMs;
     return new Promise((resolve, reject) => {
       const fail = (status: Status, cause?: RpcError): void => {
@@ -235,7 +235,7 @@ class GrpcJsChannel implements Channel {
         reject(new RpcError(status, { unsent: true, cause }));
       };
       const abort = (): void => fail(canceledStatus);
-      const handle = { closed: () => fail(closedStatus) };
+      const handle = { closed: () => fail(channelClosedStatus) };
       let over = false;
       const cleanUp = (): void => {
         over = true;
@@ -258,9 +258,9 @@ class GrpcJsChannel implements Channel {
           return;
         }
         const waited = Math.round(this.#options.connectTimeoutMs - Math.max(0, giveUp - deadline));
-        this.#askWhy(deadline < giveUp ? whyLateMs : whyMs, (why) => {
-          const away = unreachable(isRefused ? why : `no connection to ${this.endpoint} within ${waited}ms${why === '' ? '' : `: ${why}`}`);
-          if (deadline < giveUp && !isRefused) fail(deadlineStatus, new RpcError(away, { unsent: true }));
+        this.#fetchConnectError(deadline < giveUp ? connectErrorLateMs : connectErrorWaitMs, (why) => {
+          const away = dialErrorStatus(isRefused ? why : `no connection to ${this.endpoint} within ${waited}ms${why === '' ? '' : `: ${why}`}`);
+          if (deadline < giveUp && !isRefused) fail(deadlineExceededStatus, new RpcError(away, { unsent: true }));
           else fail(away);
         });
       };
@@ -276,7 +276,7 @@ class GrpcJsChannel implements Channel {
    * Finds out why there is no connection; empty when nothing answered. grpc-js reports the reason
    * only to a call that does not wait for a connection.
    */
-  #askWhy(ms: number, tell: (why: string) => void): void {
+  #fetchConnectError(ms: number, tell: (why: string) => void): void {
     if (this.#open.closed) {
       tell('');
       return;
@@ -284,7 +284,7 @@ class GrpcJsChannel implements Channel {
     const same = (b: Buffer): Buffer => b;
     const options = { deadline: Date.now() + ms };
     this.#client.makeUnaryRequest('/', same, same, Buffer.alloc(0), new Metadata(), options, (error) =>
-      tell(reasonIn(error?.details ?? '')),
+      tell(extractErrorReason(error?.details ?? '')),
     );
   }
 }
@@ -346,12 +346,12 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     queueMicrotask(() => this.#finish(status));
   }
 
-  send(request: Init<Req>): void {
+  send(request: MessageInit<Req>): void {
     if (this.ended || this.#halfClosed) return;
     const body = asBuffer(this.#method.request.encode(request));
     if (body.length > this.#sendBytesMax) {
       if (this.#call !== undefined) cancelCall(this.#call);
-      this.failSoon(sendTooLarge(body.length, this.#sendBytesMax));
+      this.failSoon(sendTooLargeStatus(body.length, this.#sendBytesMax));
     } else if (this.#call === undefined) this.#early.push(body);
     else this.#call.write(body);
   }
@@ -409,17 +409,17 @@ function cancelCall(call: { cancel(): void }): void {
  */
 function mayUseProxy(target: ChannelTarget): boolean {
   if (target.unix || (process.env['grpc_proxy'] ?? process.env['https_proxy'] ?? '') === '') return false;
-  return !/^(localhost|127\.[\d.]+|::1|::ffff:127\..*)$/i.test(hostPort(target.address).host);
+  return !/^(localhost|127\.[\d.]+|::1|::ffff:127\..*)$/i.test(splitTcpAddress(target.address).host);
 }
 
 /**
  * The server name to send, when grpc-js would choose a wrong one: an IP address is not allowed
  * there, and Node prints a warning.
  */
-function serverNameOf(target: ChannelTarget, tls: ChannelTls | undefined): string | undefined {
+function chooseServerName(target: ChannelTarget, tls: ChannelTls | undefined): string | undefined {
   if (!target.secure) return undefined;
   if (tls?.serverName !== undefined) return isIP(tls.serverName) === 0 ? tls.serverName : 'localhost';
-  return !target.unix && isIP(hostPort(target.address).host) !== 0 ? 'localhost' : undefined;
+  return !target.unix && isIP(splitTcpAddress(target.address).host) !== 0 ? 'localhost' : undefined;
 }
 
 /**
@@ -462,7 +462,7 @@ class Connections {
  * connection.
  */
 class Credentials extends ChannelCredentials {
-  readonly #of: () => ChannelCredentials;
+  readonly #getCredentials: () => ChannelCredentials;
   readonly #secure: boolean;
   readonly #connections: Connections;
 
@@ -471,7 +471,7 @@ class Credentials extends ChannelCredentials {
     super();
     this.#secure = secure;
     this.#connections = connections;
-    this.#of = of;
+    this.#getCredentials = of;
   }
 
   override _isSecure(): boolean {
@@ -487,8 +487,8 @@ class Credentials extends ChannelCredentials {
     return {
       connect: async (socket) => {
         this.#connections.add(socket);
-        socket.setKeepAlive(tcpKeepalive.keepAlive, tcpKeepalive.keepAliveInitialDelay);
-        const connector = this.#of()._createSecureConnector(...about);
+        socket.setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
+        const connector = this.#getCredentials()._createSecureConnector(...about);
         const made = await connector.connect(socket);
         this.#connections.add(made.socket);
         return made;
@@ -500,31 +500,31 @@ class Credentials extends ChannelCredentials {
   }
 }
 
-function credentialsOf(target: ChannelTarget, tls: ChannelTls | undefined, connections: Connections): ChannelCredentials {
+function createChannelCredentials(target: ChannelTarget, tls: ChannelTls | undefined, connections: Connections): ChannelCredentials {
   if (!target.secure) {
     const plain = credentials.createInsecure();
     return new Credentials(false, connections, () => plain);
   }
-  const name = tls?.serverName ?? verifiedName(target);
+  const name = tls?.serverName ?? expectedServerName(target);
   const verify =
     tls?.insecureSkipVerify === true
       ? { rejectUnauthorized: false, checkServerIdentity: () => undefined }
-      : { checkServerIdentity: (_host: string, cert: PeerCertificate) => identityFault(name, cert) };
+      : { checkServerIdentity: (_host: string, cert: PeerCertificate) => verifyServerIdentity(name, cert) };
   // An environment variable of grpc-js.
-  const certificates = new RenewedTls(tls, { ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
+  const certificates = new ReloadingClientTls(tls, { ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
   // Report unusable certificates now rather than at the first connection.
   certificates.current();
   return new Credentials(true, connections, () => credentials.createFromSecureContext(certificates.current().context, verify));
 }
 
 /** @throws RpcError for a name or value that no header can hold */
-function metadataOf(options: CallOptions): Metadata {
+function toGrpcJsMetadata(options: CallOptions): Metadata {
   const metadata = new Metadata();
   for (const [name, value] of Object.entries(options.metadata ?? {})) {
     try {
       metadata.set(name, name.endsWith('-bin') ? Buffer.from(value, 'latin1') : value);
     } catch (error) {
-      throw new RpcError(unreachable(`invalid character in header ${name}`), { cause: error, unsent: true });
+      throw new RpcError(dialErrorStatus(`invalid character in header ${name}`), { cause: error, unsent: true });
     }
   }
   return metadata;
@@ -534,11 +534,11 @@ function metadataOf(options: CallOptions): Metadata {
  * Returns a decoding error as a value: if the decoder threw, grpc-js would replace the message by
  * its own.
  */
-function decoded<T>(codec: Codec<T>, body: Buffer): T | RpcError {
+function decodeOrError<T>(codec: ProtoCodec<T>, body: Buffer): T | RpcError {
   try {
     return codec.decode(body);
   } catch (error) {
-    if (error instanceof DecodeError) return new RpcError(undecodable(error.message), { cause: error });
+    if (error instanceof ProtoDecodeError) return new RpcError(decodeErrorStatus(error.message), { cause: error });
     throw error;
   }
 }
@@ -548,23 +548,23 @@ function decoded<T>(codec: Codec<T>, body: Buffer): T | RpcError {
  * last one named in a GOAWAY (RFC 9113 §8.7), or was never opened. grpc-js tells this only by its
  * error text.
  */
-function notTaken(error: Pick<StatusObject, 'code' | 'details'>): boolean {
+function wasNotProcessed(error: Pick<StatusObject, 'code' | 'details'>): boolean {
   return (
-    ((error.code as Code) === Code.Unavailable && resets[error.details] === ErrorCode.refusedStream) ||
+    ((error.code as Code) === Code.Unavailable && resetMessages[error.details] === Http2ErrorCode.refusedStream) ||
     ((error.code as Code) === Code.Internal && error.details.startsWith('Failed to start HTTP/2 stream'))
   );
 }
 
 /** grpc-js's texts for streams that the server has reset. It names other codes by number. */
-const resets: Readonly<Record<string, ErrorCode>> = {
-  'Stream refused by server': ErrorCode.refusedStream,
-  'Call cancelled': ErrorCode.cancel,
-  'Bandwidth exhausted or memory limit exceeded': ErrorCode.enhanceYourCalm,
-  'Protocol not secure enough': ErrorCode.inadequateSecurity,
+const resetMessages: Readonly<Record<string, Http2ErrorCode>> = {
+  'Stream refused by server': Http2ErrorCode.refusedStream,
+  'Call cancelled': Http2ErrorCode.cancel,
+  'Bandwidth exhausted or memory limit exceeded': Http2ErrorCode.enhanceYourCalm,
+  'Protocol not secure enough': Http2ErrorCode.inadequateSecurity,
 };
 
 /** The system's or TLS's own error text inside grpc-js's. */
-function reasonIn(details: string): string {
+function extractErrorReason(details: string): string {
   if (details.startsWith('Name resolution failed')) return 'no such host';
   return /Last error: (?:Error: )?(.*?)(?: \(\d{4}-.*)?(?:\. Resolution note|$)/m.exec(details)?.[1] ?? '';
 }
@@ -578,12 +578,12 @@ const lostStatus: Status = { code: Code.Unavailable, message: 'error reading fro
 /** Replaces the texts of errors from this side by grpc-go's. */
 function localStatus(status: Pick<StatusObject, 'code' | 'details'>, canceled: boolean, closed: boolean, deadline: number): Status {
   const code = status.code as Code;
-  if (code === Code.Canceled && closed) return closedStatus;
+  if (code === Code.Canceled && closed) return channelClosedStatus;
   if (code === Code.Canceled && canceled) return canceledStatus;
   // Timers may fire a millisecond early.
   const isOver = Date.now() >= deadline - 2;
   // The server knows the deadline, too, and may reset the stream first.
-  if (isOver && (code === Code.DeadlineExceeded || resets[status.details] === ErrorCode.cancel)) return deadlineStatus;
+  if (isOver && (code === Code.DeadlineExceeded || resetMessages[status.details] === Http2ErrorCode.cancel)) return deadlineExceededStatus;
   // grpc-js reports this error when it began a call on a connection that it closed in the same
   // turn. No server sent it, and only its text shows that. Without this case, the client would not
   // fail over.
@@ -592,23 +592,23 @@ function localStatus(status: Pick<StatusObject, 'code' | 'details'>, canceled: b
   // carried the call.
   if (code === Code.Unavailable && (status.details === 'Connection dropped' || /^(read|write) E[A-Z]+$/.test(status.details)))
     return lostStatus;
-  return inGoWords(status);
+  return toGrpcGoStatus(status);
 }
 
 /**
  * Replaces grpc-js's own texts about an answer by those of grpc-go, which the other channel gives
  * as well.
  */
-function inGoWords({ code, details }: Partial<Pick<StatusObject, 'code' | 'details'>>): Status {
+function toGrpcGoStatus({ code, details }: Partial<Pick<StatusObject, 'code' | 'details'>>): Status {
   // grpc-js gives an error without a status here.
-  if (code === undefined || details === undefined) return compressed;
+  if (code === undefined || details === undefined) return unexpectedCompressionStatus;
   const tooLarge = /^Received message larger than max \((\d+) vs (\d+)\)$/.exec(details);
-  if (tooLarge !== null) return receiveTooLarge(Number(tooLarge[1]), Number(tooLarge[2]));
+  if (tooLarge !== null) return receiveTooLargeStatus(Number(tooLarge[1]), Number(tooLarge[2]));
   const http = /^Received HTTP status code (\d+)$/.exec(details)?.[1];
-  if (http === '200') return noTrailers;
+  if (http === '200') return missingTrailersStatus;
   if (http !== undefined) return { code: code as Code, message: `unexpected HTTP status code received from server: ${http}` };
-  if (details === 'No message received') return noMessage;
-  const reset = resets[details] ?? /^Received RST_STREAM with code (\d+)/.exec(details)?.[1];
-  if (reset !== undefined) return statusOfReset(Number(reset));
+  if (details === 'No message received') return missingResponseStatus;
+  const reset = resetMessages[details] ?? /^Received RST_STREAM with code (\d+)/.exec(details)?.[1];
+  if (reset !== undefined) return rstStreamToGrpcStatus(Number(reset));
   return { code: code as Code, message: details };
 }

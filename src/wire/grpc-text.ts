@@ -7,7 +7,7 @@ import { Code, type Status } from '../api/status.ts';
 const plain = /^[\x20-\x24\x26-\x7e]*$/;
 
 /** Percent-encodes a status text: bytes outside printable ASCII, and `%` itself. */
-export function encodeMessage(text: string): string {
+export function encodeGrpcMessageHeader(text: string): string {
   if (plain.test(text)) return text;
   let out = '';
   for (const byte of Buffer.from(text, 'utf8')) {
@@ -18,7 +18,7 @@ export function encodeMessage(text: string): string {
 }
 
 /** Decodes a status text; invalid escapes stay unchanged. */
-export function decodeMessage(text: string): string {
+export function decodeGrpcMessageHeader(text: string): string {
   if (!text.includes('%')) return text;
   const bytes: number[] = [];
   for (let i = 0; i < text.length; i++) {
@@ -34,7 +34,7 @@ export function decodeMessage(text: string): string {
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 /** Parses `grpc-timeout` to milliseconds, or returns the error text. */
-export function parseTimeout(text: string): number | string {
+export function parseGrpcTimeout(text: string): number | string {
   if (text.length < 2) return `transport: timeout string is too short: ${JSON.stringify(text)}`;
   if (text.length > 9) return `transport: timeout string is too long: ${JSON.stringify(text)}`;
   const unit = unitMs[text.slice(-1)];
@@ -49,7 +49,7 @@ export function parseTimeout(text: string): number | string {
 }
 
 /** Formats a `grpc-timeout` with at most eight digits, rounded up. */
-export function formatTimeout(ms: number): string {
+export function formatGrpcTimeout(ms: number): string {
   if (ms <= 0) return '0m';
   const whole = Math.ceil(ms);
   if (whole < 1e8) return `${whole}m`;
@@ -60,7 +60,7 @@ export function formatTimeout(ms: number): string {
 /**
  * The gRPC status for an HTTP answer that is not gRPC. Source: gRPC's http-grpc-status-mapping.md.
  */
-export function codeOfHttpStatus(status: number): Code {
+export function httpStatusToGrpcCode(status: number): Code {
   switch (status) {
     case 400:
       return Code.Internal;
@@ -81,9 +81,9 @@ export function codeOfHttpStatus(status: number): Code {
 }
 
 /** Reads `grpc-status` and `grpc-message` of trailers. */
-export function statusOf(code: string | undefined, message: string | undefined): Status | undefined {
+export function parseGrpcStatus(code: string | undefined, message: string | undefined): Status | undefined {
   if (code === undefined) return undefined;
   const n = Number(code);
   const known = Number.isInteger(n) && n >= 0 && n <= 16 ? (n as Code) : Code.Unknown;
-  return { code: known, message: message === undefined ? '' : decodeMessage(message) };
+  return { code: known, message: message === undefined ? '' : decodeGrpcMessageHeader(message) };
 }

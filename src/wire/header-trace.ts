@@ -11,7 +11,7 @@ export function setHeaderTrace(trace: HeaderTrace | undefined): void {
   current = trace;
 }
 
-export function headerTrace(): HeaderTrace | undefined {
+export function getHeaderTrace(): HeaderTrace | undefined {
   return current;
 }
 
@@ -24,7 +24,7 @@ export function wantsHeaderTrace(godebug: string | undefined): boolean {
  * Formats a line like Go's. `at` is in ms since the epoch; the printed time is local, as in Go's
  * log.
  */
-export function headerTraceLine(at: number, name: string, value: string, sensitive: boolean): string {
+export function formatHeaderTraceLine(at: number, name: string, value: string, sensitive: boolean): string {
   const d = new Date(at);
   const two = (n: number): string => String(n).padStart(2, '0');
   const day = `${d.getFullYear()}/${two(d.getMonth() + 1)}/${two(d.getDate())}`;

@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
  * The addresses of a name, IPv4 first, as the resolver returns them for a peer that listens on
  * both; empty if the file does not have the name.
  */
-export function hostsAddresses(name: string, path = '/etc/hosts'): string[] {
+export function lookupInHostsFile(name: string, path = '/etc/hosts'): string[] {
   const wanted = name.toLowerCase().replace(/\.$/, '');
   const out: string[] = [];
   try {

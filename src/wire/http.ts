@@ -3,7 +3,7 @@
  * handler gets a request whose body is not read yet, and a response that it can complete later.
  */
 import type { Duplex } from 'node:stream';
-import type { PeerInfo } from './call.ts';
+import type { CallPeerInfo } from './call.ts';
 import type { HeaderField } from './server-call.ts';
 
 export interface HttpRequest {
@@ -20,7 +20,7 @@ export interface HttpRequest {
   readonly protocol: '1.1' | '2';
   /** Whether the request came over TLS. */
   readonly secure: boolean;
-  readonly peer: PeerInfo;
+  readonly peer: CallPeerInfo;
   /**
    * Receives the chunks of the body; the handler may keep them. Set it before the handler returns,
    * or the body is discarded.
@@ -76,7 +76,7 @@ export type UpgradeHandler = (request: HttpRequest, socket: Duplex, head: Uint8A
  * Reads the whole body, then calls `done` once: with the bytes; or with undefined when the body
  * exceeds `bytesMax` (the rest is discarded; answer 413) or the client disconnected (`aborted`).
  */
-export function readBody(request: HttpRequest, bytesMax: number, done: (body: Uint8Array | undefined, aborted: boolean) => void): void {
+export function readRequestBody(request: HttpRequest, bytesMax: number, done: (body: Uint8Array | undefined, aborted: boolean) => void): void {
   let parts: Uint8Array[] = [];
   let total = 0;
   let finished = false;
@@ -101,7 +101,7 @@ export function readBody(request: HttpRequest, bytesMax: number, done: (body: Ui
 }
 
 /** Decodes a path's percent escapes; returns it unchanged if they are not valid UTF-8. */
-export function unescaped(path: string): string {
+export function percentDecodePath(path: string): string {
   if (!path.includes('%')) return path;
   try {
     return decodeURIComponent(path);
@@ -111,7 +111,7 @@ export function unescaped(path: string): string {
 }
 
 /** Joins repeated headers as HTTP allows. */
-export function headerMap(fields: readonly HeaderField[]): ReadonlyMap<string, string> {
+export function buildHeaderMap(fields: readonly HeaderField[]): ReadonlyMap<string, string> {
   const out = new Map<string, string>();
   for (const { name, value } of fields) {
     const before = out.get(name);
@@ -123,7 +123,7 @@ export function headerMap(fields: readonly HeaderField[]): ReadonlyMap<string, s
 /** Headers that exist only in HTTP/1.1 are omitted. */
 const hopHeaders = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade']);
 
-export function lowerNames(headers: HttpHeaders): Record<string, string | string[]> {
+export function lowercaseHeaderNames(headers: HttpHeaders): Record<string, string | string[]> {
   const out: Record<string, string | string[]> = {};
   for (const [name, value] of Object.entries(headers)) {
     const lower = name.toLowerCase();

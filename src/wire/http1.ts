@@ -5,9 +5,9 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '../base/clock.ts';
-import type { PeerInfo } from './call.ts';
+import type { CallPeerInfo } from './call.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse, UpgradeHandler } from './http.ts';
-import { plainText, respond } from './http-answers.ts';
+import { plainTextContentType, sendHttpResponse } from './http-answers.ts';
 import type { WireLimits } from './limits.ts';
 
 export interface Http1Options {
@@ -15,7 +15,7 @@ export interface Http1Options {
   readonly clock: Clock;
   readonly handler: HttpHandler;
   readonly upgrade?: UpgradeHandler | undefined;
-  readonly peerOf: (socket: Duplex) => PeerInfo;
+  readonly peerOf: (socket: Duplex) => CallPeerInfo;
   readonly secureOf: (socket: Duplex) => boolean;
   /** A connection without a request for this long, ms, is closed; default: never. */
   readonly idleMs?: number | undefined;
@@ -42,7 +42,7 @@ const closingMs = 10_000;
  * One connection. Its requests are handled one after the other, as in Go's server, so that a read
  * after a write sees its result.
  */
-interface Line {
+interface ConnectionState {
   /** The answer to the current request. */
   response: Http1Response | undefined;
   readonly waiting: (() => void)[];
@@ -57,7 +57,7 @@ interface Line {
 export class Http1Binding {
   readonly #server: Server;
   readonly #options: Http1Options;
-  readonly #lines = new Map<Duplex, Line>();
+  readonly #connections = new Map<Duplex, ConnectionState>();
   #draining = false;
 
   constructor(options: Http1Options) {
@@ -79,7 +79,7 @@ export class Http1Binding {
     (this.#server as Server & { httpAllowHalfOpen: boolean }).httpAllowHalfOpen = true;
     this.#server.on('request', (req: IncomingMessage, res: ServerResponse) => this.#request(req, res));
     this.#server.on('upgrade', (req: IncomingMessage, socket: Duplex, head: Buffer) => this.#upgrade(req, socket, head));
-    this.#server.on('connect', (req: IncomingMessage, socket: Duplex, head: Buffer) => this.#stay(req, socket, head));
+    this.#server.on('connect', (req: IncomingMessage, socket: Duplex, head: Buffer) => this.#declineUpgrade(req, socket, head));
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) => {
       // Send no HTTP answer to something that does not look like HTTP, such as a broken HTTP/2
       // preface.
@@ -96,14 +96,14 @@ export class Http1Binding {
   }
 
   accept(socket: Duplex): void {
-    if (!this.#lines.has(socket)) this.#know(socket);
+    if (!this.#connections.has(socket)) this.#trackConnection(socket);
     socket.allowHalfOpen = true;
     this.#server.emit('connection', socket);
   }
 
-  #know(socket: Duplex): void {
-    const line: Line = { response: undefined, waiting: [], ended: false, stopping: false };
-    this.#lines.set(socket, line);
+  #trackConnection(socket: Duplex): void {
+    const line: ConnectionState = { response: undefined, waiting: [], ended: false, stopping: false };
+    this.#connections.set(socket, line);
     this.#closeWhenIdle(socket, line);
     let timer: Timer | undefined;
     socket.on('end', () => {
@@ -116,11 +116,11 @@ export class Http1Binding {
     socket.on('close', () => {
       timer?.cancel();
       line.idle?.cancel();
-      this.#lines.delete(socket);
+      this.#connections.delete(socket);
     });
   }
 
-  #closeWhenIdle(socket: Duplex, line: Line): void {
+  #closeWhenIdle(socket: Duplex, line: ConnectionState): void {
     const { idleMs, clock } = this.#options;
     if (idleMs !== undefined && !socket.destroyed) line.idle = clock.after(idleMs, () => socket.destroy());
   }
@@ -128,13 +128,13 @@ export class Http1Binding {
   /** Closes idle connections at once, and others after their current requests. */
   drain(): void {
     this.#draining = true;
-    for (const { response } of this.#lines.values()) response?.last();
+    for (const { response } of this.#connections.values()) response?.last();
     this.#server.closeIdleConnections();
   }
 
   /** Whether answers are pending, except those without an end. */
   get busy(): boolean {
-    for (const { response, waiting } of this.#lines.values()) {
+    for (const { response, waiting } of this.#connections.values()) {
       if (response !== undefined && (!response.lasting || waiting.length > 0)) return true;
     }
     return false;
@@ -147,7 +147,7 @@ export class Http1Binding {
 
   #request(req: IncomingMessage, res: ServerResponse): void {
     const socket = req.socket;
-    const line = this.#lines.get(socket);
+    const line = this.#connections.get(socket);
     if (line === undefined) return;
     line.idle?.cancel();
     const request = new Http1Request(req, this.#options.peerOf(socket), this.#options.secureOf(socket));
@@ -158,7 +158,7 @@ export class Http1Binding {
       const refusal = this.#refusal(req);
       if (refusal !== undefined) {
         response.last();
-        respond(response, refusal.status, plainText, refusal.text);
+        sendHttpResponse(response, refusal.status, plainTextContentType, refusal.text);
         return;
       }
       this.#options.handler(request, response);
@@ -202,7 +202,7 @@ export class Http1Binding {
   }
 
   /** After each request without a body, Node resumes reading by itself, so pause after that. */
-  #stopReading(socket: Duplex, line: Line): void {
+  #stopReading(socket: Duplex, line: ConnectionState): void {
     if (line.stopping) return;
     line.stopping = true;
     this.#options.clock.defer(() => {
@@ -214,10 +214,10 @@ export class Http1Binding {
   #upgrade(req: IncomingMessage, socket: Duplex, head: Buffer): void {
     const upgrade = this.#options.upgrade;
     if (upgrade === undefined || req.headers.upgrade?.toLowerCase() !== 'websocket') {
-      this.#stay(req, socket, head);
+      this.#declineUpgrade(req, socket, head);
       return;
     }
-    this.#lines.get(socket)?.idle?.cancel();
+    this.#connections.get(socket)?.idle?.cancel();
     socket.on('error', () => {});
     socket.once('finish', () => {
       const timer = this.#options.clock.after(closingMs, () => socket.destroy());
@@ -231,7 +231,7 @@ export class Http1Binding {
    * `curl --http2` offers h2c. Node has already detached the connection, so it is started again
    * with the same request.
    */
-  #stay(req: IncomingMessage, socket: Duplex, head: Buffer): void {
+  #declineUpgrade(req: IncomingMessage, socket: Duplex, head: Buffer): void {
     let text = `${req.method} ${req.url} HTTP/${req.httpVersion}\r\n`;
     for (let i = 0; i + 1 < req.rawHeaders.length; i += 2) {
       const name = req.rawHeaders[i] as string;
@@ -259,7 +259,7 @@ export class Http1Binding {
       socket.resume();
     };
     // Answers to earlier requests on the connection must be sent first.
-    const line = this.#lines.get(socket);
+    const line = this.#connections.get(socket);
     if (line?.response === undefined) anew();
     else line.waiting.push(anew);
   }
@@ -275,7 +275,7 @@ class Http1Request implements HttpRequest {
   readonly host: string;
   readonly protocol = '1.1' as const;
   readonly secure: boolean;
-  readonly peer: PeerInfo;
+  readonly peer: CallPeerInfo;
   onData: ((chunk: Uint8Array) => void) | undefined;
   onEnd: (() => void) | undefined;
   onAbort: (() => void) | undefined;
@@ -283,7 +283,7 @@ class Http1Request implements HttpRequest {
   readonly #req: IncomingMessage;
   #aborted = false;
 
-  constructor(req: IncomingMessage, peer: PeerInfo, secure: boolean) {
+  constructor(req: IncomingMessage, peer: CallPeerInfo, secure: boolean) {
     this.#req = req;
     this.method = req.method ?? 'GET';
     // A full URL instead of a path, as sent to proxies. Every server must accept it, and its host
@@ -326,7 +326,7 @@ class Http1Request implements HttpRequest {
  * Pieces up to this size are written at once; far less than a socket accepts before its writer
  * should wait.
  */
-const atOnceBytesMax = 8 * 1024;
+const directWriteBytesMax = 8 * 1024;
 const lineEnd = Buffer.from('\r\n');
 
 class Http1Response implements HttpResponse {
@@ -381,7 +381,7 @@ class Http1Response implements HttpResponse {
   write(chunk: Uint8Array | string): boolean {
     if (this.ended) return false;
     this.headSent = true;
-    return this.#writeAtOnce(chunk) || this.#res.write(chunk);
+    return this.#writeDirect(chunk) || this.#res.write(chunk);
   }
 
   /**
@@ -391,10 +391,10 @@ class Http1Response implements HttpResponse {
    * @returns false when Node has to send it: with the headers, after other pieces, or in another
    * encoding
    */
-  #writeAtOnce(chunk: Uint8Array | string): boolean {
+  #writeDirect(chunk: Uint8Array | string): boolean {
     const res = this.#res;
     const { socket } = res;
-    if (typeof chunk === 'string' || chunk.length === 0 || chunk.length > atOnceBytesMax) return false;
+    if (typeof chunk === 'string' || chunk.length === 0 || chunk.length > directWriteBytesMax) return false;
     if (!res.headersSent || !res.chunkedEncoding || res.req.method === 'HEAD' || socket === null || res.writableLength > 0) return false;
     const size = chunk.length.toString(16);
     const piece = Buffer.allocUnsafe(size.length + chunk.length + 2 * lineEnd.length);

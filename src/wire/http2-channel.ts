@@ -4,36 +4,36 @@
  */
 import { connect as connectSocket, isIP, type OnReadOpts, type Socket } from 'node:net';
 import type { MethodDef } from '../api/gen/methods.ts';
-import { DecodeError, type Init } from '../api/proto-io.ts';
+import { ProtoDecodeError, type MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
-import type { RenewedTls } from './client-tls.ts';
+import type { ReloadingClientTls } from './client-tls.ts';
 import { OpenCalls } from './open-calls.ts';
-import { statusOfReset } from './reset-status.ts';
+import { rstStreamToGrpcStatus } from './reset-status.ts';
 import {
-  authorityOf,
+  authorityHeader,
   canceledStatus,
-  compressed,
-  closedStatus,
-  deadlineStatus,
-  hostPort,
-  noMessage,
-  pingPeriodMs,
-  pingTimeoutMs,
-  receiveTooLarge,
-  sendTooLarge,
-  tcpKeepalive,
-  undecodable,
-  unreachable,
-  verifiedName,
+  unexpectedCompressionStatus,
+  channelClosedStatus,
+  deadlineExceededStatus,
+  splitTcpAddress,
+  missingResponseStatus,
+  clientPingIntervalMs,
+  clientPingTimeoutMs,
+  receiveTooLargeStatus,
+  sendTooLargeStatus,
+  tcpKeepaliveOptions,
+  decodeErrorStatus,
+  dialErrorStatus,
+  expectedServerName,
   type ChannelOptions,
   type ChannelTarget,
 } from './channel-options.ts';
-import { GatheredReads } from './gathered-reads.ts';
-import { codeOfHttpStatus, formatTimeout, statusOf } from './grpc-text.ts';
-import { ClientConnection, type ClientStream as H2Stream, type Fields } from './h2/client-connection.ts';
-import { ErrorCode } from './h2/frames.ts';
-import { MessageReader } from './message-reader.ts';
+import { SocketReadBatcher } from './gathered-reads.ts';
+import { httpStatusToGrpcCode, formatGrpcTimeout, parseGrpcStatus } from './grpc-text.ts';
+import { Http2ClientConnection, type Http2ClientStream as H2Stream, type Http2HeaderFields } from './h2/client-connection.ts';
+import { Http2ErrorCode } from './h2/frames.ts';
+import { GrpcMessageReader } from './message-reader.ts';
 
 /** Opens a channel; connects when first used. */
 export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Channel {
@@ -53,22 +53,22 @@ const streamWindowBytes = 1_048_576;
 const connectionWindowBytes = 4_194_304;
 
 /** An attempt to connect that this side aborted. */
-class UnfinishedAttempt extends Error {}
+class ConnectAbortedError extends Error {}
 
 class Http2Channel implements Channel {
   readonly endpoint: string;
   readonly #target: ChannelTarget;
   readonly #options: ChannelOptions;
   readonly #open = new OpenCalls(() => this.close());
-  #session: ClientConnection | undefined;
-  #connecting: Promise<ClientConnection> | undefined;
+  #session: Http2ClientConnection | undefined;
+  #connecting: Promise<Http2ClientConnection> | undefined;
   /** Whether to connect although no call is waiting. */
   #wanted = false;
   /** Aborts the current attempt to connect: its socket, or the pause before the next attempt. */
   #giveUp: (() => void) | undefined;
-  #tls: RenewedTls | undefined;
+  #tls: ReloadingClientTls | undefined;
   /** Why the last attempt to connect failed; undefined after a success. */
-  #fault: unknown;
+  #lastConnectError: unknown;
   #pingMs: number;
 
   constructor(target: ChannelTarget, options: ChannelOptions) {
@@ -96,7 +96,7 @@ class Http2Channel implements Channel {
     }
   }
 
-  unary<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+  unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     return new Promise((resolve, reject) => {
       const stream = this.#call(method, options);
       let response: Res | undefined;
@@ -106,8 +106,8 @@ class Http2Channel implements Channel {
       stream.onEnd = (status) => {
         // If the deadline passed before there was a connection, add the reason why there was none.
         if (status.code !== Code.OK)
-          reject(new RpcError(status, { unsent: stream.unsent, cause: stream.unsent ? this.#fault : undefined }));
-        else if (response === undefined) reject(new RpcError(noMessage));
+          reject(new RpcError(status, { unsent: stream.unsent, cause: stream.unsent ? this.#lastConnectError : undefined }));
+        else if (response === undefined) reject(new RpcError(missingResponseStatus));
         else resolve(response);
       };
       stream.send(request);
@@ -149,7 +149,7 @@ class Http2Channel implements Channel {
     else {
       this.#connect().then(
         (connected) => call.attach(connected, this.#headers(method, options, deadline)),
-        (error: unknown) => call.finishSoon(error instanceof RpcError ? error.status : unreachable(String(error))),
+        (error: unknown) => call.finishSoon(error instanceof RpcError ? error.status : dialErrorStatus(String(error))),
       );
     }
     return call;
@@ -160,12 +160,12 @@ class Http2Channel implements Channel {
       ':method': 'POST',
       ':scheme': this.#target.secure ? 'https' : 'http',
       ':path': method.path,
-      ':authority': authorityOf(this.#target),
+      ':authority': authorityHeader(this.#target),
       'content-type': 'application/grpc',
       te: 'trailers',
       'user-agent': 'tsetcd',
     };
-    if (deadline !== Infinity) headers['grpc-timeout'] = formatTimeout(deadline - performance.now());
+    if (deadline !== Infinity) headers['grpc-timeout'] = formatGrpcTimeout(deadline - performance.now());
     for (const [name, value] of Object.entries(options.metadata ?? {})) {
       headers[name] = name.endsWith('-bin') ? Buffer.from(value, 'latin1').toString('base64').replace(/=+$/, '') : value;
     }
@@ -173,30 +173,30 @@ class Http2Channel implements Channel {
   }
 
   /** Tries to connect until `connectTimeoutMs` has passed. */
-  #connect(): Promise<ClientConnection> {
-    this.#connecting ??= this.#attempts().finally(() => {
+  #connect(): Promise<Http2ClientConnection> {
+    this.#connecting ??= this.#connectWithRetry().finally(() => {
       this.#connecting = undefined;
     });
     return this.#connecting;
   }
 
-  async #attempts(): Promise<ClientConnection> {
+  async #connectWithRetry(): Promise<Http2ClientConnection> {
     const giveUp = performance.now() + this.#options.connectTimeoutMs;
     for (let backoff = backoffMinMs; ; backoff = Math.min(backoff * 2, backoffMaxMs)) {
-      if (this.#open.closed) throw new RpcError(closedStatus, { unsent: true });
+      if (this.#open.closed) throw new RpcError(channelClosedStatus, { unsent: true });
       try {
         const session = await this.#attempt(giveUp - performance.now());
-        this.#fault = undefined;
+        this.#lastConnectError = undefined;
         return session;
       } catch (error) {
         // An aborted attempt explains less than the one before it.
-        const fault = error instanceof UnfinishedAttempt ? (this.#fault ?? error) : error;
-        this.#fault = fault;
+        const fault = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
+        this.#lastConnectError = fault;
         const left = giveUp - performance.now();
         // A certificate that does not fit will not improve soon, but the server may be about to
         // load another one: retry, as gRPC does.
         if (this.#options.failFast === true || left <= backoff || (this.#open.size === 0 && !this.#wanted))
-          throw new RpcError(unreachable((fault as Error).message), { cause: fault, unsent: true });
+          throw new RpcError(dialErrorStatus((fault as Error).message), { cause: fault, unsent: true });
         await new Promise<void>((resolve) => {
           const timer = setTimeout(resolve, backoff);
           this.#giveUp = () => {
@@ -208,12 +208,12 @@ class Http2Channel implements Channel {
     }
   }
 
-  async #attempt(timeoutMs: number): Promise<ClientConnection> {
+  async #attempt(timeoutMs: number): Promise<Http2ClientConnection> {
     const began = performance.now();
     const { gatherMs } = this.#options;
-    const reads = gatherMs === undefined ? undefined : new GatheredReads(gatherMs);
+    const reads = gatherMs === undefined ? undefined : new SocketReadBatcher(gatherMs);
     const socket = await this.#socket(timeoutMs, reads?.onread);
-    this.#giveUp = () => socket.destroy(new UnfinishedAttempt('connection given up'));
+    this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection given up'));
     return new Promise((resolve, reject) => {
       let ready = false;
       const lost = (error: Error): void => {
@@ -221,14 +221,14 @@ class Http2Channel implements Channel {
         if (this.#session === session) this.#session = undefined;
         if (!ready) reject(error);
       };
-      const session = new ClientConnection(socket, {
+      const session = new Http2ClientConnection(socket, {
         streamWindowBytes,
         connectionWindowBytes,
         receive: reads && ((take) => reads.begin(socket, take)),
         onClose: (error) => lost(error ?? new Error('connection closed')),
         onGoaway: (code, text) => {
           // As in grpc-go, ping half as often on the next connection.
-          if (code === ErrorCode.enhanceYourCalm && text === 'too_many_pings') this.#pingMs = 2 * pingPeriodMs(this.#pingMs);
+          if (code === Http2ErrorCode.enhanceYourCalm && text === 'too_many_pings') this.#pingMs = 2 * clientPingIntervalMs(this.#pingMs);
           if (this.#session === session) this.#session = undefined;
         },
         onReady: () => {
@@ -241,7 +241,7 @@ class Http2Channel implements Channel {
             if (this.#options.keepaliveMs > 0)
               keepAlive(
                 session,
-                { everyMs: pingPeriodMs(this.#pingMs), timeoutMs: pingTimeoutMs(this.#options.keepaliveTimeoutMs) },
+                { everyMs: clientPingIntervalMs(this.#pingMs), timeoutMs: clientPingTimeoutMs(this.#options.keepaliveTimeoutMs) },
                 () => this.#options.keepaliveWithoutCalls === true || this.#open.size > 0,
               );
           }
@@ -249,7 +249,7 @@ class Http2Channel implements Channel {
         },
       });
       const timer = setTimeout(
-        () => session.destroy(new UnfinishedAttempt('connection timed out')),
+        () => session.destroy(new ConnectAbortedError('connection timed out')),
         Math.max(1, timeoutMs - (performance.now() - began)),
       );
     });
@@ -261,14 +261,14 @@ class Http2Channel implements Channel {
    */
   async #socket(timeoutMs: number, onread: OnReadOpts | undefined): Promise<Socket> {
     const target = this.#target;
-    const where = target.unix ? { path: target.address } : hostPort(target.address);
+    const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
     const autoSelectFamilyAttemptTimeout = Math.max(familyMsMin, this.#options.connectTimeoutMs / 2);
-    const dial = { ...where, autoSelectFamilyAttemptTimeout, ...tcpKeepalive, onread };
+    const dial = { ...where, autoSelectFamilyAttemptTimeout, ...tcpKeepaliveOptions, onread };
     if (!target.secure) return connectSocket({ ...dial, noDelay: true });
     const { tls } = this.#options;
-    const [{ connect }, { RenewedTls }] = await Promise.all([import('node:tls'), import('./client-tls.ts')]);
-    const mine = (this.#tls ??= new RenewedTls(tls)).current();
-    const name = tls?.serverName ?? verifiedName(target);
+    const [{ connect }, { ReloadingClientTls }] = await Promise.all([import('node:tls'), import('./client-tls.ts')]);
+    const mine = (this.#tls ??= new ReloadingClientTls(tls)).current();
+    const name = tls?.serverName ?? expectedServerName(target);
     return new Promise((resolve, reject) => {
       const socket = connect({
         ...dial,
@@ -281,8 +281,8 @@ class Http2Channel implements Channel {
         rejectUnauthorized: false,
         checkServerIdentity: () => undefined,
       });
-      this.#giveUp = () => socket.destroy(new UnfinishedAttempt('connection given up'));
-      const timer = setTimeout(() => socket.destroy(new UnfinishedAttempt('connection timed out')), Math.max(1, timeoutMs));
+      this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection given up'));
+      const timer = setTimeout(() => socket.destroy(new ConnectAbortedError('connection timed out')), Math.max(1, timeoutMs));
       socket.on('error', reject);
       socket.on('close', () => {
         clearTimeout(timer);
@@ -303,7 +303,7 @@ class Http2Channel implements Channel {
  * that. The answer to a ping waits behind a large one, which may take long over a slow link.
  */
 function keepAlive(
-  session: ClientConnection,
+  session: Http2ClientConnection,
   { everyMs, timeoutMs }: { readonly everyMs: number; readonly timeoutMs: number },
   busy: () => boolean,
 ): void {
@@ -334,7 +334,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   readonly #deadline: number;
   readonly #signal: AbortSignal | undefined;
   readonly #forget: () => void;
-  readonly #reader = new MessageReader();
+  readonly #reader = new GrpcMessageReader();
   #stream: H2Stream | undefined;
   /** Messages that were sent before the connection was open. */
   #early: Buffer[] = [];
@@ -371,12 +371,12 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     if (this.#deadline === Infinity) return;
     const left = this.#deadline - performance.now();
     this.#timer = setTimeout(
-      () => (left > 2 ** 31 - 1 ? this.#armDeadline() : this.#breakOff(deadlineStatus)),
+      () => (left > 2 ** 31 - 1 ? this.#armDeadline() : this.#resetAndFinish(deadlineExceededStatus)),
       Math.min(Math.max(0, left), 2 ** 31 - 1),
     );
   }
 
-  attach(session: ClientConnection, headers: Record<string, string>): void {
+  attach(session: Http2ClientConnection, headers: Record<string, string>): void {
     if (this.#ended) return;
     try {
       this.#stream = session.request(headers, {
@@ -388,7 +388,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
         onClose: (code, lost) => this.#closed(code, lost),
       });
     } catch (error) {
-      this.finishSoon(unreachable((error as Error).message));
+      this.finishSoon(dialErrorStatus((error as Error).message));
       return;
     }
     this.unsent = false;
@@ -398,12 +398,12 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     if (this.#halfClosed) this.#stream.end();
   }
 
-  send(request: Init<Req>): void {
+  send(request: MessageInit<Req>): void {
     if (this.#ended || this.#halfClosed) return;
     const body = this.#method.request.encode(request);
     if (body.length > this.#options.sendBytesMax) {
-      this.#stream?.reset(ErrorCode.cancel);
-      this.finishSoon(sendTooLarge(body.length, this.#options.sendBytesMax));
+      this.#stream?.reset(Http2ErrorCode.cancel);
+      this.finishSoon(sendTooLargeStatus(body.length, this.#options.sendBytesMax));
       return;
     }
     const framed = Buffer.allocUnsafe(5 + body.length);
@@ -421,11 +421,11 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   }
 
   cancel(): void {
-    this.#breakOff(canceledStatus);
+    this.#resetAndFinish(canceledStatus);
   }
 
   closed(): void {
-    this.#breakOff(closedStatus);
+    this.#resetAndFinish(channelClosedStatus);
   }
 
   pause(): void {
@@ -449,30 +449,30 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     queueMicrotask(() => this.#finish(status));
   }
 
-  readonly #abort = (): void => this.#breakOff(canceledStatus);
+  readonly #abort = (): void => this.#resetAndFinish(canceledStatus);
 
-  #breakOff(status: Status): void {
+  #resetAndFinish(status: Status): void {
     if (this.#ended) return;
-    this.#stream?.reset(ErrorCode.cancel);
+    this.#stream?.reset(Http2ErrorCode.cancel);
     this.finishSoon(status);
   }
 
   /** Handles headers, then trailers. */
-  #fields(fields: Fields): void {
+  #fields(fields: Http2HeaderFields): void {
     const http = Number(fields[':status'] ?? 0);
-    const status = statusOf(fields['grpc-status'], fields['grpc-message']);
+    const status = parseGrpcStatus(fields['grpc-status'], fields['grpc-message']);
     if (status !== undefined) this.#status ??= status;
     else if (http !== 0 && (http !== 200 || !(fields['content-type'] ?? '').startsWith('application/grpc'))) {
       const message =
         http === 200
           ? `unexpected content-type "${fields['content-type'] ?? ''}" received from server`
           : `unexpected HTTP status code received from server: ${http}`;
-      this.#reject({ code: http === 200 ? Code.Unknown : codeOfHttpStatus(http), message });
+      this.#reject({ code: http === 200 ? Code.Unknown : httpStatusToGrpcCode(http), message });
     }
   }
 
   /** Called when everything has arrived; a paused reader may still have messages to read. */
-  #closed(code: ErrorCode, lost: boolean): void {
+  #closed(code: Http2ErrorCode, lost: boolean): void {
     this.#last = this.#status ?? this.#statusOfReset(code, lost);
     this.#pump();
   }
@@ -484,36 +484,36 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     const reader = this.#reader;
     const limit = this.#options.receiveBytesMax;
     while (!this.#paused && !this.#isOver && reader.next(limit)) {
-      if (reader.tooLarge) return this.#reject(receiveTooLarge(reader.length, limit));
+      if (reader.tooLarge) return this.#reject(receiveTooLargeStatus(reader.length, limit));
       if (reader.flag !== 0) {
-        return this.#reject(compressed);
+        return this.#reject(unexpectedCompressionStatus);
       }
       let message: Res;
       try {
         message = this.#method.response.decode(reader.body);
       } catch (error) {
-        if (!(error instanceof DecodeError)) throw error;
-        return this.#reject(undecodable(error.message));
+        if (!(error instanceof ProtoDecodeError)) throw error;
+        return this.#reject(decodeErrorStatus(error.message));
       }
       this.onMessage?.(message);
     }
     if (this.#last === undefined || this.#paused || this.#isOver) return;
-    this.#finish(this.#last.code === Code.OK && reader.heldBytes > 0 ? cutStatus : this.#last);
+    this.#finish(this.#last.code === Code.OK && reader.heldBytes > 0 ? truncatedMessageStatus : this.#last);
   }
 
   #reject(status: Status): void {
     this.#status = status;
-    this.#stream?.reset(ErrorCode.cancel);
+    this.#stream?.reset(Http2ErrorCode.cancel);
     this.finishSoon(status);
   }
 
-  #statusOfReset(reset: ErrorCode, lost: boolean): Status {
+  #statusOfReset(reset: Http2ErrorCode, lost: boolean): Status {
     if (lost) return { code: Code.Unavailable, message: 'error reading from server: EOF' };
-    if (reset === ErrorCode.refusedStream) this.unsent = true;
+    if (reset === Http2ErrorCode.refusedStream) this.unsent = true;
     // The server knows the deadline, too, and its timer may fire first. Same rule as grpc-go's
     // `http2Client.handleRSTStream`.
-    if (reset === ErrorCode.cancel && performance.now() >= this.#deadline) return deadlineStatus;
-    return statusOfReset(reset);
+    if (reset === Http2ErrorCode.cancel && performance.now() >= this.#deadline) return deadlineExceededStatus;
+    return rstStreamToGrpcStatus(reset);
   }
 
   #finish(status: Status): void {
@@ -528,4 +528,4 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
 }
 
 /** grpc-go's error for a body that ends inside a message. */
-const cutStatus: Status = { code: Code.Internal, message: 'unexpected EOF' };
+const truncatedMessageStatus: Status = { code: Code.Internal, message: 'unexpected EOF' };

@@ -2,11 +2,11 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Timer } from '../base/clock.ts';
-import type { PeerInfo } from './call.ts';
-import { Connection, type ConnectionHost } from './h2/connection.ts';
-import { WriterPool } from './h2/writer-pool.ts';
+import type { CallPeerInfo } from './call.ts';
+import { Http2ServerConnection, type Http2ConnectionHost } from './h2/connection.ts';
+import { OutputBufferPool } from './h2/writer-pool.ts';
 import type { HttpHandler } from './http.ts';
-import { keepalivePeriodMs } from './keepalive.ts';
+import { keepaliveCheckIntervalMs } from './keepalive.ts';
 import type { GrpcServer } from './server-call.ts';
 
 export interface Http2Options {
@@ -15,20 +15,20 @@ export interface Http2Options {
   readonly http: HttpHandler;
 }
 
-export class Http2Binding implements ConnectionHost {
+export class Http2Binding implements Http2ConnectionHost {
   readonly grpc: GrpcServer;
   readonly http: HttpHandler;
-  readonly writers = new WriterPool();
-  readonly #connections = new Set<Connection>();
+  readonly writers = new OutputBufferPool();
+  readonly #connections = new Set<Http2ServerConnection>();
   readonly #sweep: Timer;
-  #toFlush: Connection[] = [];
+  #toFlush: Http2ServerConnection[] = [];
   #draining = false;
 
   constructor(options: Http2Options) {
     this.grpc = options.grpc;
     this.http = options.http;
     const { clock, limits } = options.grpc;
-    this.#sweep = clock.every(keepalivePeriodMs(limits), () => {
+    this.#sweep = clock.every(keepaliveCheckIntervalMs(limits), () => {
       const now = clock.mono();
       for (const connection of this.#connections) connection.sweep(now);
     });
@@ -43,8 +43,8 @@ export class Http2Binding implements ConnectionHost {
    * Serves an accepted socket. `head`: bytes already read from it, at least the client's preface;
    * undefined with TLS.
    */
-  accept(socket: Duplex, head: Uint8Array | undefined, peer: PeerInfo, secure: boolean): void {
-    const connection = new Connection(this, socket as Socket, peer, secure);
+  accept(socket: Duplex, head: Uint8Array | undefined, peer: CallPeerInfo, secure: boolean): void {
+    const connection = new Http2ServerConnection(this, socket as Socket, peer, secure);
     this.#connections.add(connection);
     connection.start(head);
     if (this.#draining) connection.drain();
@@ -82,12 +82,12 @@ export class Http2Binding implements ConnectionHost {
     for (const connection of list) connection.flush();
   };
 
-  flushSoon(connection: Connection): void {
+  flushSoon(connection: Http2ServerConnection): void {
     if (this.#toFlush.length === 0) process.nextTick(this.#flushAll);
     this.#toFlush.push(connection);
   }
 
-  closed(connection: Connection): void {
+  closed(connection: Http2ServerConnection): void {
     this.#connections.delete(connection);
   }
 }

@@ -1,34 +1,34 @@
 /**
- * A `Channel` that calls a `HandlerTable` in the same process. Used for embedded members, the JSON
+ * A `Channel` that calls a `GrpcHandlerTable` in the same process. Used for embedded members, the JSON
  * gateway, locks and elections, the proxy, and tests. Every message passes through its codec, so
  * that each side has its own objects, with defaults filled in.
  */
 import type { Timer } from '../base/clock.ts';
 import { Queue } from '../base/queue.ts';
-import { Roster } from '../base/roster.ts';
+import { HandleList } from '../base/roster.ts';
 import type { MethodDef } from '../api/gen/methods.ts';
-import type { Codec, Init } from '../api/proto-io.ts';
+import type { ProtoCodec, MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
-import type { ConnectionLoad, Metadata, PeerInfo } from './call.ts';
+import type { ConnectionLoad, CallMetadata, CallPeerInfo } from './call.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
-import { canceledStatus, closedStatus } from './channel-options.ts';
+import { canceledStatus, channelClosedStatus } from './channel-options.ts';
 import { defaultWireLimits } from './limits.ts';
-import { type CallCarrier, CallHead, GrpcServer, type GrpcServerOptions, ServerCall } from './server-call.ts';
+import { type CallTransport, GrpcRequestHead, GrpcServer, type GrpcServerOptions, ServerCall } from './server-call.ts';
 
 export interface InProcessOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The caller as handlers see it. */
-  readonly peer?: PeerInfo | undefined;
+  readonly peer?: CallPeerInfo | undefined;
 }
 
 export interface InProcessCallOptions extends Omit<CallOptions, 'metadata'> {
-  readonly metadata?: CallOptions['metadata'] | Metadata;
+  readonly metadata?: CallOptions['metadata'] | CallMetadata;
   /** The caller of this call, if not the channel's. */
-  readonly peer?: PeerInfo | undefined;
+  readonly peer?: CallPeerInfo | undefined;
   /** The load of this call's client, for handlers that limit it. */
   readonly load?: ConnectionLoad | undefined;
 }
 
-const inProcessPeer: PeerInfo = { address: 'in-process', commonName: undefined, viaGateway: false };
+const inProcessPeer: CallPeerInfo = { address: 'in-process', commonName: undefined, viaGateway: false };
 const ok: Status = { code: Code.OK, message: '' };
 const noBytes = new Uint8Array(0);
 
@@ -36,10 +36,10 @@ export class InProcessChannel implements Channel {
   readonly endpoint = 'in-process';
   readonly ready = true;
   readonly #server: GrpcServer;
-  readonly #peer: PeerInfo;
+  readonly #peer: CallPeerInfo;
   /** The heads of calls without metadata, by path; they are reused. */
-  readonly #heads = new Map<string, CallHead>();
-  readonly #open = new Roster<ClientEnd>();
+  readonly #heads = new Map<string, GrpcRequestHead>();
+  readonly #open = new HandleList<ClientEnd>();
   /** Once closed: the status of every call. */
   #closed: Status | undefined;
 
@@ -52,7 +52,7 @@ export class InProcessChannel implements Channel {
     return Promise.resolve();
   }
 
-  unary<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: InProcessCallOptions): Promise<Res> {
+  unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: InProcessCallOptions): Promise<Res> {
     return new Promise((resolve, reject) => {
       const body = method.request.encode(request);
       const end = new UnaryEnd(method.response, resolve, reject);
@@ -67,14 +67,14 @@ export class InProcessChannel implements Channel {
     return end;
   }
 
-  close(status: Status = closedStatus): void {
+  close(status: Status = channelClosedStatus): void {
     this.#closed = status;
     for (const end of this.#open.items()) end.leave(status);
   }
 
   /** There is no connection, so open calls need not be awaited. */
   drain(done: () => void): void {
-    this.#closed = closedStatus;
+    this.#closed = channelClosedStatus;
     done();
   }
 
@@ -87,32 +87,32 @@ export class InProcessChannel implements Channel {
     const call = new ServerCall(this.#server, head, end, peer, clock.mono(), timeoutMs ?? Infinity);
     end.began(call, this.#open, options.load);
     if (signal?.aborted === true) return end.leave(canceledStatus);
-    if (signal !== undefined) end.leaveOn(signal);
+    if (signal !== undefined) end.cancelOnSignal(signal);
     if (timeoutMs !== undefined && timeoutMs <= 0) return call.onDeadline();
     if (timeoutMs !== undefined) end.timer = clock.after(timeoutMs, () => call.onDeadline());
     call.begin();
   }
 
-  #head(path: string, metadata: InProcessCallOptions['metadata']): CallHead {
+  #head(path: string, metadata: InProcessCallOptions['metadata']): GrpcRequestHead {
     let head = this.#heads.get(path);
     if (head === undefined) {
       head = this.#server.head('POST', path, '', []);
       this.#heads.set(path, head);
     }
     const { entry } = head;
-    return metadata === undefined || entry === undefined ? head : new CallHead({ entry, metadata: metadataOf(metadata) });
+    return metadata === undefined || entry === undefined ? head : new GrpcRequestHead({ entry, metadata: toCallMetadata(metadata) });
   }
 }
 
 /** The client's end of a call, which takes the handler's answer. */
-abstract class ClientEnd implements CallCarrier {
+abstract class ClientEnd implements CallTransport {
   /** Undefined when the call was refused. */
   call: ServerCall | undefined = undefined;
   connectionLoad: ConnectionLoad | undefined = undefined;
   timer: Timer | undefined = undefined;
   bufferedBytes = 0;
   protected over = false;
-  #open: Roster<ClientEnd> | undefined = undefined;
+  #open: HandleList<ClientEnd> | undefined = undefined;
   #openNumber = -1;
   #forgetSignal: (() => void) | undefined = undefined;
   #parts: Uint8Array[] = [];
@@ -121,14 +121,14 @@ abstract class ClientEnd implements CallCarrier {
   protected abstract received(body: Uint8Array): void;
   protected abstract ended(status: Status): void;
 
-  began(call: ServerCall, open: Roster<ClientEnd>, load: ConnectionLoad | undefined): void {
+  began(call: ServerCall, open: HandleList<ClientEnd>, load: ConnectionLoad | undefined): void {
     this.call = call;
     this.connectionLoad = load;
     this.#open = open;
     this.#openNumber = open.add(this);
   }
 
-  leaveOn(signal: AbortSignal): void {
+  cancelOnSignal(signal: AbortSignal): void {
     const leave = (): void => this.leave(canceledStatus);
     signal.addEventListener('abort', leave);
     this.#forgetSignal = () => signal.removeEventListener('abort', leave);
@@ -141,7 +141,7 @@ abstract class ClientEnd implements CallCarrier {
     this.call?.cancel();
   }
 
-  sendMessage(codec: Codec<unknown>, message: unknown, last: boolean): number {
+  sendMessage(codec: ProtoCodec<unknown>, message: unknown, last: boolean): number {
     const body = codec.encode(message as never);
     this.#take(body, last);
     return body.length;
@@ -158,7 +158,7 @@ abstract class ClientEnd implements CallCarrier {
     if (last) this.#take(Buffer.concat(this.#parts), true);
   }
 
-  breakOff(status: Status): void {
+  abortMidMessage(status: Status): void {
     this.sendStatus(status);
   }
 
@@ -178,12 +178,12 @@ abstract class ClientEnd implements CallCarrier {
 }
 
 class UnaryEnd<Res> extends ClientEnd {
-  readonly #codec: Codec<Res>;
+  readonly #codec: ProtoCodec<Res>;
   readonly #resolve: (response: Res) => void;
   readonly #reject: (error: RpcError) => void;
   #body: Uint8Array = noBytes;
 
-  constructor(codec: Codec<Res>, resolve: (response: Res) => void, reject: (error: RpcError) => void) {
+  constructor(codec: ProtoCodec<Res>, resolve: (response: Res) => void, reject: (error: RpcError) => void) {
     super();
     this.#codec = codec;
     this.#resolve = resolve;
@@ -230,7 +230,7 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
     this.#schedule();
   }
 
-  send(request: Init<Req>): void {
+  send(request: MessageInit<Req>): void {
     if (this.over || this.#halfClosed) return;
     this.#requests.push(this.#method.request.encode(request));
     this.#schedule();
@@ -312,7 +312,7 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   }
 }
 
-function metadataOf(given: NonNullable<InProcessCallOptions['metadata']>): Metadata {
-  if (given instanceof Map) return given as Metadata;
+function toCallMetadata(given: NonNullable<InProcessCallOptions['metadata']>): CallMetadata {
+  if (given instanceof Map) return given as CallMetadata;
   return new Map(Object.entries(given).map(([name, value]) => [name, [name.endsWith('-bin') ? Buffer.from(value, 'latin1') : value]]));
 }

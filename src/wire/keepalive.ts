@@ -69,7 +69,7 @@ export class KeepalivePolicy {
 }
 
 /** Interval of the regular check, ms: short enough for the shortest timeout. */
-export function keepalivePeriodMs(limits: WireLimits): number {
+export function keepaliveCheckIntervalMs(limits: WireLimits): number {
   const shortest = Math.min(
     limits.keepaliveIntervalMs,
     limits.keepaliveTimeoutMs,

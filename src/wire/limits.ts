@@ -150,7 +150,7 @@ export const defaultWireLimits: WireLimits = {
   keepaliveTimeoutMs: 20_000,
 };
 
-export interface AskedLimits {
+export interface WireLimitFlags {
   readonly concurrentStreams: number;
   readonly keepaliveMinMs: number;
   readonly keepaliveIntervalMs: number;
@@ -161,7 +161,7 @@ export interface AskedLimits {
  * The limits set by the flags of a member or gRPC proxy. 0 disables a limit. For streams, 0 is also
  * etcd's default; here the limited number above applies unless the flag is given.
  */
-export function limitsAsked(asked: AskedLimits): WireLimits {
+export function wireLimitsFromFlags(asked: WireLimitFlags): WireLimits {
   const unbounded = asked.concurrentStreams === 0 || asked.concurrentStreams === 4294967295;
   const concurrentStreamsMax = unbounded ? defaultWireLimits.concurrentStreamsMax : asked.concurrentStreams;
   return {

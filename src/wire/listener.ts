@@ -15,15 +15,15 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { type Log, silentLog } from '../base/log.ts';
-import type { PeerInfo } from './call.ts';
+import type { CallPeerInfo } from './call.ts';
 import { Http1Binding } from './http1.ts';
 import type { HttpHandler, UpgradeHandler } from './http.ts';
-import { plainText, respond } from './http-answers.ts';
+import { plainTextContentType, sendHttpResponse } from './http-answers.ts';
 import { Http2Binding } from './http2.ts';
-import { Port, type ListenAddress, type SharedConnections } from './port.ts';
+import { BoundPort, type ListenAddress, type SharedConnectionCount } from './port.ts';
 import type { GrpcServer } from './server-call.ts';
-import { secretOf, serverAlert } from './tls-alert.ts';
-import { handshakeError } from './tls-words.ts';
+import { parseKeyLogSecret, buildServerTlsAlert } from './tls-alert.ts';
+import { formatTlsHandshakeError } from './tls-words.ts';
 
 /** TLS settings of a listener. */
 export interface ListenerTls {
@@ -41,7 +41,7 @@ export interface ListenerTls {
   readonly verify?: ((socket: TLSSocket) => string | undefined | Promise<string | undefined>) | undefined;
 }
 
-export interface ListenerOptions {
+export interface ClientListenerOptions {
   readonly grpc: GrpcServer;
   readonly http: HttpHandler;
   readonly upgrade?: UpgradeHandler | undefined;
@@ -59,7 +59,7 @@ export interface ListenerOptions {
    */
   readonly grpcOnly?: boolean | undefined;
   /** Listeners that get the same object share `connectionsMax`, since they share the process's descriptors. */
-  readonly shared?: SharedConnections | undefined;
+  readonly shared?: SharedConnectionCount | undefined;
   /** Connections that this port takes although other ports have used up the limit. */
   readonly ownConnections?: number | undefined;
   /** See `Http1Options.idleMs`. */
@@ -73,32 +73,32 @@ const ownConnectionsDefault = 8;
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
-export class Listener {
-  readonly #options: ListenerOptions;
+export class ClientListener {
+  readonly #options: ClientListenerOptions;
   readonly #log: Log;
-  #port: Port | undefined;
+  #port: BoundPort | undefined;
   readonly #tls: TlsServer | undefined;
   readonly #http1: Http1Binding;
   readonly #http2: Http2Binding;
   readonly #sockets = new Set<Socket>();
   readonly #handshakes = new Map<Socket, string>();
   readonly #handshakesOf = new Map<string, number>();
-  readonly #shared: SharedConnections;
+  readonly #shared: SharedConnectionCount;
   #draining = false;
 
-  constructor(options: ListenerOptions) {
+  constructor(options: ClientListenerOptions) {
     this.#options = options;
     this.#shared = options.shared ?? { open: 0 };
     this.#log = options.log ?? silentLog;
     const { grpc } = options;
-    const http = guarded(options.grpcOnly === true ? notFound : options.http, grpc);
+    const http = withErrorGuard(options.grpcOnly === true ? notFound : options.http, grpc);
     this.#http2 = new Http2Binding({ grpc, http });
     this.#http1 = new Http1Binding({
       limits: grpc.limits,
       clock: grpc.clock,
       handler: http,
       upgrade: options.grpcOnly === true ? undefined : options.upgrade,
-      peerOf: peerOfSocket,
+      peerOf: socketPeerInfo,
       secureOf: isSecure,
       idleMs: options.idleMs,
     });
@@ -107,11 +107,11 @@ export class Listener {
 
   /** Opens a port and serves it. Rejects with the system's error (EADDRINUSE…). */
   async listen(address: ListenAddress): Promise<void> {
-    this.serve(await Port.bind(address, (error) => this.#log.warn('listener error', { error: error.message })));
+    this.serve(await BoundPort.bind(address, (error) => this.#log.warn('listener error', { error: error.message })));
   }
 
   /** Serves a port that is already bound; `close` closes it, too. */
-  serve(port: Port): void {
+  serve(port: BoundPort): void {
     this.#port = port;
     port.serve((socket) => this.accept(socket));
   }
@@ -137,7 +137,7 @@ export class Listener {
    */
   async finishCalls(graceMs: number): Promise<void> {
     this.#drain();
-    await this.#until(graceMs, () => !this.#http1.busy && !this.#http2.busy);
+    await this.#waitUntil(graceMs, () => !this.#http1.busy && !this.#http2.busy);
   }
 
   /**
@@ -147,7 +147,7 @@ export class Listener {
   async close(graceMs: number): Promise<void> {
     this.#drain();
     for (const socket of this.#handshakes.keys()) socket.destroy();
-    await this.#until(graceMs, () => this.#sockets.size === 0);
+    await this.#waitUntil(graceMs, () => this.#sockets.size === 0);
     this.#http1.close();
     this.#http2.close();
     this.dropConnections();
@@ -168,10 +168,10 @@ export class Listener {
     this.#http2.drain();
   }
 
-  async #until(graceMs: number, what: () => boolean): Promise<void> {
+  async #waitUntil(graceMs: number, what: () => boolean): Promise<void> {
     const { clock } = this.#options.grpc;
     const end = clock.mono() + graceMs;
-    while (!what() && clock.mono() < end) await new Promise<void>((resolve) => void clock.after(lookMs, resolve));
+    while (!what() && clock.mono() < end) await new Promise<void>((resolve) => void clock.after(drainPollMs, resolve));
   }
 
   /**
@@ -185,7 +185,7 @@ export class Listener {
       return;
     }
     this.#sockets.add(socket);
-    remotes.set(socket, endText(socket.remoteAddress, socket.remotePort) ?? '');
+    remoteAddresses.set(socket, formatSocketAddress(socket.remoteAddress, socket.remotePort) ?? '');
     socket.on('error', () => socket.destroy());
     // Detects clients that vanished, and keeps idle connections open in routers and firewalls.
     socket.setKeepAlive(true, tcpKeepAliveMs);
@@ -248,7 +248,7 @@ export class Listener {
    * The accepted socket below a TLS socket. Node has no public property for it; without it, the
    * address is compared.
    */
-  #rawOf(socket: TLSSocket): Socket | undefined {
+  #underlyingSocket(socket: TLSSocket): Socket | undefined {
     const parent = (socket as unknown as { _parent?: Socket })._parent;
     if (parent !== undefined && pendingTls.has(parent)) return parent;
     for (const raw of this.#handshakes.keys()) {
@@ -278,12 +278,12 @@ export class Listener {
     server.on('secureConnection', (socket) => this.#secured(socket, tls));
     if (tls.verify !== undefined) {
       server.on('keylog', (line: Buffer, socket: TLSSocket) => {
-        const secret = secretOf(line, 'SERVER');
+        const secret = parseKeyLogSecret(line, 'SERVER');
         if (secret !== undefined) alertSecrets.set(socket, secret);
       });
     }
     server.on('tlsClientError', (error: Error, socket: TLSSocket) => {
-      this.#rejected(socket, handshakeError(error), {});
+      this.#rejected(socket, formatTlsHandshakeError(error), {});
       socket.destroy();
     });
     return server;
@@ -293,10 +293,10 @@ export class Listener {
     socket.on('error', (error: NodeJS.ErrnoException) => {
       // With TLS 1.3, a client that refuses our certificate reports that after the handshake has
       // ended here.
-      if (error.code?.includes('_ALERT_') === true) this.#rejected(socket, handshakeError(error), {});
+      if (error.code?.includes('_ALERT_') === true) this.#rejected(socket, formatTlsHandshakeError(error), {});
       socket.destroy();
     });
-    const raw = this.#rawOf(socket);
+    const raw = this.#underlyingSocket(socket);
     const settled = raw === undefined ? undefined : pendingTls.get(raw);
     let refused: ReturnType<NonNullable<ListenerTls['verify']>>;
     try {
@@ -307,12 +307,12 @@ export class Listener {
     const decide = (reason: string | undefined): void => {
       if (socket.destroyed) return;
       if (reason !== undefined) {
-        const verified = socket.authorized ? namesOf(socket.getPeerX509Certificate()?.subjectAltName) : {};
+        const verified = socket.authorized ? parseAltNames(socket.getPeerX509Certificate()?.subjectAltName) : {};
         this.#rejected(socket, reason, verified);
         this.#alert(socket, raw);
       } else {
         alertSecrets.delete(socket);
-        if (tls.verify !== undefined) believed.add(socket);
+        if (tls.verify !== undefined) verifiedSockets.add(socket);
         this.#serve(socket, settled);
       }
     };
@@ -327,7 +327,7 @@ export class Listener {
    */
   #alert(socket: TLSSocket, raw: Socket | undefined): void {
     const secret = alertSecrets.get(socket);
-    const record = secret === undefined ? undefined : serverAlert(socket, secret);
+    const record = secret === undefined ? undefined : buildServerTlsAlert(socket, secret);
     alertSecrets.delete(socket);
     if (raw === undefined || record === undefined) {
       socket.destroy();
@@ -347,7 +347,7 @@ export class Listener {
     // anything.
     const level = error === 'EOF' ? 'debug' : 'warn';
     this.#log[level](`rejected connection on ${this.#options.endpoint ?? 'client'} endpoint`, {
-      'remote-addr': remoteOf(socket),
+      'remote-addr': socketRemoteAddress(socket),
       'server-name': typeof socket.servername === 'string' ? socket.servername : '',
       ...names,
       error,
@@ -357,7 +357,7 @@ export class Listener {
   #serve(socket: TLSSocket, settled: (() => void) | undefined): void {
     if (socket.alpnProtocol === 'h2') {
       settled?.();
-      this.#http2.accept(socket, undefined, peerOfSocket(socket), true);
+      this.#http2.accept(socket, undefined, socketPeerInfo(socket), true);
     } else if (socket.alpnProtocol === 'http/1.1') {
       settled?.();
       this.#http1.accept(socket);
@@ -376,14 +376,14 @@ export class Listener {
       const n = Math.min(seen.length, preface.length);
       const http2 = http1Only !== true && seen.compare(preface, 0, n, 0, n) === 0;
       if (http2 && n < preface.length) return;
-      const byHand = !http2 && hasBareLines(seen);
+      const byHand = !http2 && hasBareLineFeeds(seen);
       if (byHand && !seen.includes('\n\n') && seen.length < grpc.limits.headerListBytesMax) return;
       socket.removeListener('data', onData);
       socket.pause();
       settled();
-      if (http2) this.#http2.accept(socket, seen, peerOfSocket(socket), isSecure(socket));
+      if (http2) this.#http2.accept(socket, seen, socketPeerInfo(socket), isSecure(socket));
       else {
-        socket.unshift(byHand ? withReturns(seen) : seen);
+        socket.unshift(byHand ? normalizeLineEndings(seen) : seen);
         this.#http1.accept(socket);
         socket.resume();
       }
@@ -397,7 +397,7 @@ export class Listener {
  * Whether lines end with a line feed alone, as in `printf 'GET /health HTTP/1.0\\n\\n' | nc`. Go's
  * server accepts that, Node's does not.
  */
-function hasBareLines(seen: Buffer): boolean {
+function hasBareLineFeeds(seen: Buffer): boolean {
   const end = seen.indexOf(lineFeed);
   // Other protocols may contain a line feed, too. A client that speaks TLS here should get an error
   // at once.
@@ -408,7 +408,7 @@ function hasBareLines(seen: Buffer): boolean {
  * Replaces the line ends up to the body by those of HTTP. Headers with both kinds stay unchanged,
  * and are refused.
  */
-function withReturns(seen: Buffer): Buffer {
+function normalizeLineEndings(seen: Buffer): Buffer {
   const end = seen.indexOf('\n\n');
   const head = seen.latin1Slice(0, end + 2);
   if (end < 0 || head.includes('\r')) return seen;
@@ -422,7 +422,7 @@ const carriageReturn = 13;
 const tcpKeepAliveMs = 30_000;
 
 /** Interval at which a stop checks whether it is complete, ms. */
-const lookMs = 10;
+const drainPollMs = 10;
 
 /** Time for a refused client to read the reason, ms. */
 const alertMs = 1_000;
@@ -434,15 +434,15 @@ const alertSecrets = new WeakMap<TLSSocket, Buffer>();
  * Connections whose client certificate, if any, passed the listener's own checks. OpenSSL's result
  * may differ.
  */
-const believed = new WeakSet<Duplex>();
+const verifiedSockets = new WeakSet<Duplex>();
 
 /** Addresses of accepted sockets, since a closed socket no longer has one. */
-const remotes = new WeakMap<Socket, string>();
+const remoteAddresses = new WeakMap<Socket, string>();
 
-function remoteOf(socket: TLSSocket): string {
+function socketRemoteAddress(socket: TLSSocket): string {
   // Node has no public property for the socket below a TLS socket.
   const parent = (socket as unknown as { _parent?: Socket })._parent;
-  return endText(socket.remoteAddress, socket.remotePort) ?? (parent === undefined ? '' : (remotes.get(parent) ?? ''));
+  return formatSocketAddress(socket.remoteAddress, socket.remotePort) ?? (parent === undefined ? '' : (remoteAddresses.get(parent) ?? ''));
 }
 
 /** The first byte of a TLS connection: the type of a handshake record. */
@@ -459,20 +459,20 @@ const unixConnections = new WeakMap<Duplex, number>();
 let unixConnectionsMade = 0;
 
 /** A number that identifies the connection of a request. */
-function numberOf(socket: Duplex): number {
+function connectionId(socket: Duplex): number {
   const number = unixConnections.get(socket) ?? ++unixConnectionsMade;
   unixConnections.set(socket, number);
   return number;
 }
 
 /** The client of an accepted socket. Its name comes from a verified client certificate. */
-export function peerOfSocket(duplex: Duplex): PeerInfo {
+export function socketPeerInfo(duplex: Duplex): CallPeerInfo {
   const socket = duplex as Socket;
-  const address = endText(socket.remoteAddress, socket.remotePort) ?? 'unix';
-  const local = endText(socket.localAddress, socket.localPort) ?? '';
+  const address = formatSocketAddress(socket.remoteAddress, socket.remotePort) ?? 'unix';
+  const local = formatSocketAddress(socket.localAddress, socket.localPort) ?? '';
   let commonName: string | undefined;
   const tls = socket as TLSSocket;
-  if (tls.encrypted && (tls.authorized || believed.has(tls))) {
+  if (tls.encrypted && (tls.authorized || verifiedSockets.has(tls))) {
     const certificate: Partial<PeerCertificate> | null = tls.getPeerCertificate();
     const name: unknown = certificate?.subject?.CN;
     // If there are several names, the last one counts, as in Go.
@@ -481,33 +481,33 @@ export function peerOfSocket(duplex: Duplex): PeerInfo {
     // certificates.
     if (certificate?.raw !== undefined) commonName = typeof last === 'string' ? last : '';
   }
-  const connection = address === 'unix' ? numberOf(socket) : undefined;
+  const connection = address === 'unix' ? connectionId(socket) : undefined;
   return { address, commonName, viaGateway: false, local, connection };
 }
 
 /** Shows an IPv4 address in the usual form, even if it came over an IPv6 socket. */
-function endText(address: string | undefined, port: number | undefined): string | undefined {
+function formatSocketAddress(address: string | undefined, port: number | undefined): string | undefined {
   if (address === undefined || port === undefined) return undefined;
   const host = address.replace(/^::ffff:(?=\d+\.)/, '');
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /** Parses a certificate's alternative names for the log. */
-function namesOf(text: string | undefined): Readonly<Record<string, readonly string[]>> {
+function parseAltNames(text: string | undefined): Readonly<Record<string, readonly string[]>> {
   const of = (kind: string): string[] => (text ?? '').split(', ').flatMap((n) => (n.startsWith(kind) ? [n.slice(kind.length)] : []));
   return { 'ip-addresses': of('IP Address:'), 'dns-names': of('DNS:') };
 }
 
 /** Makes an error in a handler fail only its own request, and reports it. */
-function guarded(handler: HttpHandler, grpc: GrpcServer): HttpHandler {
+function withErrorGuard(handler: HttpHandler, grpc: GrpcServer): HttpHandler {
   return (request, response) => {
     try {
       handler(request, response);
     } catch (error) {
-      respond(response, 500, plainText, 'internal error\n');
+      sendHttpResponse(response, 500, plainTextContentType, 'internal error\n');
       grpc.handlerError(error);
     }
   };
 }
 
-const notFound: HttpHandler = (_request, response) => respond(response, 404, plainText, '404 page not found\n');
+const notFound: HttpHandler = (_request, response) => sendHttpResponse(response, 404, plainTextContentType, '404 page not found\n');

@@ -13,14 +13,14 @@ const assemblyBytesMin = 4_096;
  * Pieces below the first size are copied into common buffers of the second size while they wait for
  * the rest of their message.
  */
-const crumbBytesMax = 1_024;
+const smallChunkBytesMax = 1_024;
 const tailBytes = 8_192;
 
 /**
  * Splits a body into messages: flag (1 byte), length (4 bytes, big endian), content. The pieces of
  * a message are copied together, so that a million fragments take no more memory than their bytes.
  */
-export class MessageReader {
+export class GrpcMessageReader {
   flag = 0;
   length = 0;
   /** The message found by `next`: a view of a received piece, or a separate buffer. */
@@ -46,7 +46,7 @@ export class MessageReader {
     if (chunk.length === 0) return;
     this.#available += chunk.length;
     // Copy small pieces together while they wait, since each would need its own view.
-    if (this.#chunks.length === 0 || chunk.length >= crumbBytesMax) {
+    if (this.#chunks.length === 0 || chunk.length >= smallChunkBytesMax) {
       this.#chunks.push(chunk);
       this.#tail = undefined;
       return;
@@ -68,7 +68,7 @@ export class MessageReader {
   next(limit: number): boolean {
     if (!this.#prefixDone) {
       if (this.#available < 5) {
-        this.#squeeze();
+        this.#compactPrefix();
         return false;
       }
       const first = this.#chunks[0] as Uint8Array;
@@ -123,7 +123,7 @@ export class MessageReader {
   }
 
   /** The prefix is incomplete: keep its few bytes rather than the pieces that contain them. */
-  #squeeze(): void {
+  #compactPrefix(): void {
     if (this.#chunks.length === 0 || (this.#chunks.length === 1 && this.#pos === 0)) return;
     const bytes = Buffer.allocUnsafeSlow(this.#available);
     const total = this.#available;

@@ -1,9 +1,9 @@
 /** Extracts a request's metadata from its HTTP/2 headers. */
-import type { Metadata } from './call.ts';
+import type { CallMetadata } from './call.ts';
 import type { HeaderField } from './server-call.ts';
 
 /** A `-bin` header that is not base64. The text is grpc-go's. */
-export class BadBinaryMetadata extends Error {
+export class BinaryMetadataError extends Error {
   readonly code = 'bad-binary-metadata';
 }
 
@@ -18,8 +18,8 @@ const reserved = new Set([
   'grpc-message',
 ]);
 
-/** @throws BadBinaryMetadata */
-export function metadataOf(authority: string, fields: readonly HeaderField[]): Metadata {
+/** @throws BinaryMetadataError */
+export function parseRequestMetadata(authority: string, fields: readonly HeaderField[]): CallMetadata {
   const out = new Map<string, (string | Uint8Array)[]>();
   if (authority !== '') out.set(':authority', [authority]);
   for (const { name, value } of fields) {
@@ -27,19 +27,19 @@ export function metadataOf(authority: string, fields: readonly HeaderField[]): M
     let values = out.get(name);
     if (values === undefined) out.set(name, (values = []));
     if (!name.endsWith('-bin')) values.push(value);
-    else for (const one of value.split(',')) values.push(decodeBinary(name, one.trim()));
+    else for (const one of value.split(',')) values.push(decodeBinaryMetadata(name, one.trim()));
   }
   return out;
 }
 
 const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** Standard base64, padded or not. @throws BadBinaryMetadata */
-export function decodeBinary(name: string, value: string): Uint8Array {
+/** Standard base64, padded or not. @throws BinaryMetadataError */
+export function decodeBinaryMetadata(name: string, value: string): Uint8Array {
   const digits = value.replace(/=+$/, '').length;
   if (!base64.test(value) || digits % 4 === 1) {
     const at = value.search(/[^A-Za-z0-9+/]/);
-    throw new BadBinaryMetadata(
+    throw new BinaryMetadataError(
       `malformed binary metadata ${JSON.stringify(value)} in header ${JSON.stringify(name)}: ` +
         `illegal base64 data at input byte ${at < 0 ? digits : at}`,
     );
@@ -52,14 +52,14 @@ export function decodeBinary(name: string, value: string): Uint8Array {
  * where the nearest proxy adds its client.
  */
 const forwardedMax = 512;
-export const forwardedHeader = 'x-forwarded-for';
+export const forwardedForHeader = 'x-forwarded-for';
 
 /**
  * The client addresses that proxies have added, in order; empty without a proxy. Only the last one
  * was written by the connected peer, and any client can send this header, so no permission may
  * depend on it.
  */
-export function forwardedFor(metadata: Metadata): string {
-  const values = metadata.get(forwardedHeader);
+export function forwardedForAddresses(metadata: CallMetadata): string {
+  const values = metadata.get(forwardedForHeader);
   return values === undefined ? '' : values.map(String).join(', ').slice(-forwardedMax);
 }

@@ -4,13 +4,13 @@
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import type { Code, Status } from '../api/status.ts';
-import type { Metadata, PeerInfo } from './call.ts';
+import type { CallMetadata, CallPeerInfo } from './call.ts';
 
 /** Information about a call at its end. */
-export interface HandledCall {
+export interface CompletedCallInfo {
   readonly method: MethodDef;
-  readonly peer: PeerInfo;
-  readonly metadata?: Metadata;
+  readonly peer: CallPeerInfo;
+  readonly metadata?: CallMetadata;
   /** The decoded request of a unary call. */
   readonly request: unknown;
   readonly requestBytes: Uint8Array;
@@ -39,7 +39,7 @@ export interface MethodObserver {
    * Called once, when a call has its status (`grpc_server_handled_total`). `durationMs` begins with
    * the arrival of its headers.
    */
-  handled(call: HandledCall, code: Code, durationMs: number): void;
+  handled(call: CompletedCallInfo, code: Code, durationMs: number): void;
   /**
    * Called for each received or sent message, with its uncompressed size
    * (`grpc_server_msg_received_total`, `…_sent_total`).
@@ -48,9 +48,9 @@ export interface MethodObserver {
   sent(bytes: number): void;
 }
 
-export interface WireObserver {
+export interface GrpcCallObserver {
   method(method: MethodDef): MethodObserver;
 }
 
-const silentMethod: MethodObserver = { started() {}, handled() {}, received() {}, sent() {} };
-export const silentObserver: WireObserver = { method: () => silentMethod };
+const noopMethodObserver: MethodObserver = { started() {}, handled() {}, received() {}, sent() {} };
+export const noopCallObserver: GrpcCallObserver = { method: () => noopMethodObserver };

@@ -2,9 +2,9 @@
  * The open calls of a client channel. While it drains, refuses new ones, and reports the end of the
  * last.
  */
-import { Roster } from '../base/roster.ts';
+import { HandleList } from '../base/roster.ts';
 import type { Status } from '../api/status.ts';
-import { closedStatus, drainingStatus } from './channel-options.ts';
+import { channelClosedStatus, channelDrainingStatus } from './channel-options.ts';
 
 /** An open call. */
 export interface OpenCall {
@@ -15,7 +15,7 @@ export interface OpenCall {
 }
 
 export class OpenCalls {
-  readonly #calls = new Roster<OpenCall>();
+  readonly #calls = new HandleList<OpenCall>();
   readonly #close: () => void;
   #closed = false;
   #drained: (() => void) | undefined;
@@ -35,8 +35,8 @@ export class OpenCalls {
 
   /** Why new calls are refused; undefined when they are allowed. */
   get refusal(): Status | undefined {
-    if (this.#drained !== undefined) return drainingStatus;
-    return this.#closed ? closedStatus : undefined;
+    if (this.#drained !== undefined) return channelDrainingStatus;
+    return this.#closed ? channelClosedStatus : undefined;
   }
 
   add(call: OpenCall): void {

@@ -26,23 +26,23 @@ const waitingBytesMax = 16 * 1024;
 const backlog = 4096;
 
 /** The connections that count against one limit. */
-export interface SharedConnections {
+export interface SharedConnectionCount {
   open: number;
 }
 
 /** Limits the connections that wait until a port is served; further ones are closed. */
-export interface WaitingRoom {
+export interface PendingConnectionLimits {
   /** Waiting connections count here, since they hold descriptors as served ones do. */
-  readonly shared: SharedConnections;
+  readonly shared: SharedConnectionCount;
   readonly sharedMax: number;
   /** Connections that may wait although other ports have used up the limit. */
   readonly own: number;
 }
 
-export class Port {
+export class BoundPort {
   readonly #server: Server;
   /** Set this before the first connection arrives. */
-  room: WaitingRoom = { shared: { open: 0 }, sharedMax: waitingMax, own: 0 };
+  room: PendingConnectionLimits = { shared: { open: 0 }, sharedMax: waitingMax, own: 0 };
   /** With the function that ends the wait of each, and puts back what was read. */
   readonly #waiting = new Map<Socket, () => void>();
   #serve: ((socket: Socket) => void) | undefined;
@@ -96,8 +96,8 @@ export class Port {
    * @param failed  called when a connection could not be accepted
    * @throws the system's error, such as EADDRINUSE
    */
-  static async bind(address: ListenAddress, failed: (error: Error) => void = () => {}): Promise<Port> {
-    return new Port(await bound(address, failed));
+  static async bind(address: ListenAddress, failed: (error: Error) => void = () => {}): Promise<BoundPort> {
+    return new BoundPort(await bindServer(address, failed));
   }
 
   /** `host:port`, or the socket's path; empty once it is closed. */
@@ -136,7 +136,7 @@ export class Port {
 }
 
 /** Opens a listening server. @throws the system's error, such as EADDRINUSE */
-export function bound(address: ListenAddress, failed: (error: Error) => void = () => {}): Promise<Server> {
+export function bindServer(address: ListenAddress, failed: (error: Error) => void = () => {}): Promise<Server> {
   const server = createServer({ noDelay: true, pauseOnConnect: true });
   return new Promise((resolve, reject) => {
     server.once('error', reject);

@@ -1,19 +1,19 @@
 /** grpc-go's errors for streams that a server has reset. */
 import { Code, type Status } from '../api/status.ts';
-import { noTrailers } from './channel-options.ts';
-import { ErrorCode } from './h2/frames.ts';
+import { missingTrailersStatus } from './channel-options.ts';
+import { Http2ErrorCode } from './h2/frames.ts';
 
-export function statusOfReset(reset: number): Status {
-  if (reset === ErrorCode.noError) return noTrailers;
-  const code = codesOfResets.get(reset) ?? Code.Internal;
+export function rstStreamToGrpcStatus(reset: number): Status {
+  if (reset === Http2ErrorCode.noError) return missingTrailersStatus;
+  const code = grpcCodesByResetCode.get(reset) ?? Code.Internal;
   return { code, message: `stream terminated by RST_STREAM with error code: ${resetNames[reset] ?? String(reset)}` };
 }
 
-const codesOfResets = new Map<number, Code>([
-  [ErrorCode.refusedStream, Code.Unavailable],
-  [ErrorCode.cancel, Code.Canceled],
-  [ErrorCode.enhanceYourCalm, Code.ResourceExhausted],
-  [ErrorCode.inadequateSecurity, Code.PermissionDenied],
+const grpcCodesByResetCode = new Map<number, Code>([
+  [Http2ErrorCode.refusedStream, Code.Unavailable],
+  [Http2ErrorCode.cancel, Code.Canceled],
+  [Http2ErrorCode.enhanceYourCalm, Code.ResourceExhausted],
+  [Http2ErrorCode.inadequateSecurity, Code.PermissionDenied],
 ]);
 
 const resetNames = [

@@ -1,7 +1,7 @@
 /**
  * The gRPC part of a server, independent of the HTTP/2 binding: finds the handler for a request,
  * and handles messages, deadlines, cancellation and statuses. A binding passes in headers and body
- * bytes, and a `CallCarrier` for the answer.
+ * bytes, and a `CallTransport` for the answer.
  *
  * Error texts are grpc-go's, as in etcd.
  */
@@ -9,37 +9,37 @@ import { gunzip, gunzipSync, gzipSync, constants as zlibConstants } from 'node:z
 import type { Clock } from '../base/clock.ts';
 import { invariant, InvariantError } from '../base/invariant.ts';
 import type { MethodDef } from '../api/gen/methods.ts';
-import { DecodeError, type Codec } from '../api/proto-io.ts';
+import { ProtoDecodeError, type ProtoCodec } from '../api/proto-io.ts';
 import { Code, RpcError, errors, type Status } from '../api/status.ts';
 import type { CallSpan, CallTracer } from '../base/trace.ts';
 import {
   type ConnectionLoad,
-  type HandlerTable,
-  isLasting,
-  type Metadata,
-  type PeerInfo,
+  type GrpcHandlerTable,
+  isLongLivedMethod,
+  type CallMetadata,
+  type CallPeerInfo,
   type StreamCall,
   type StreamHandler,
   type UnaryCall,
   type UnaryHandler,
 } from './call.ts';
 import { DeadlineWheel, type DeadlineEntry } from './deadline-wheel.ts';
-import { parseTimeout } from './grpc-text.ts';
+import { parseGrpcTimeout } from './grpc-text.ts';
 import type { WireLimits } from './limits.ts';
-import { MessageReader } from './message-reader.ts';
-import { BadBinaryMetadata, metadataOf } from './metadata.ts';
-import { silentObserver, type HandledCall, type MethodObserver, type WireObserver } from './observer.ts';
+import { GrpcMessageReader } from './message-reader.ts';
+import { BinaryMetadataError, parseRequestMetadata } from './metadata.ts';
+import { noopCallObserver, type CompletedCallInfo, type MethodObserver, type GrpcCallObserver } from './observer.ts';
 
 /**
  * Sends a call's answer on its stream. After `last`, `sendStatus` or `reset`, nothing else is
  * called.
  */
-export interface CallCarrier {
+export interface CallTransport {
   /**
    * Sends the response headers if necessary, a message, and with `last` the trailers for OK.
    * Returns the message's length in bytes.
    */
-  sendMessage(codec: Codec<unknown>, message: unknown, last: boolean): number;
+  sendMessage(codec: ProtoCodec<unknown>, message: unknown, last: boolean): number;
   /**
    * Like `sendMessage`, for an encoded message with a total length of `bytes`. `compressed` sets
    * the flag in its prefix.
@@ -52,7 +52,7 @@ export interface CallCarrier {
   sendBegin(bytes: number): void;
   sendMore(parts: readonly Uint8Array[], last: boolean): void;
   /** Ends the stream in the middle of a message. */
-  breakOff(status: Status): void;
+  abortMidMessage(status: Status): void;
   /** Sends the trailers; together with the headers if nothing was sent before. */
   sendStatus(status: Status): void;
   readonly bufferedBytes: number;
@@ -65,7 +65,7 @@ export interface CallCarrier {
   setPaused(paused: boolean): void;
 }
 
-export interface MethodEntry {
+export interface GrpcMethodEntry {
   readonly method: MethodDef;
   readonly unary: UnaryHandler<unknown, unknown> | undefined;
   readonly stream: StreamHandler<unknown, unknown> | undefined;
@@ -90,45 +90,45 @@ export interface HeaderField {
  * The parsed headers of a gRPC request. Immutable, since requests with the same header block share
  * it.
  */
-export class CallHead {
-  readonly entry: MethodEntry | undefined;
+export class GrpcRequestHead {
+  readonly entry: GrpcMethodEntry | undefined;
   /** The status with which the request is refused, if there is no entry. */
   readonly refusal: Status | undefined;
   readonly httpStatus: number;
-  readonly metadata: Metadata;
+  readonly metadata: CallMetadata;
   /** Infinity without a timeout. */
   readonly timeoutMs: number;
   /** Whether the client uses gzip; answers may then be compressed, too, as in grpc-go. */
   readonly gzip: boolean;
   readonly contentType: string;
 
-  constructor(init: Partial<CallHead> & { readonly metadata: Metadata }) {
+  constructor(init: Partial<GrpcRequestHead> & { readonly metadata: CallMetadata }) {
     this.entry = init.entry;
     this.refusal = init.refusal;
     this.httpStatus = init.httpStatus ?? 200;
     this.metadata = init.metadata;
     this.timeoutMs = init.timeoutMs ?? Infinity;
     this.gzip = init.gzip ?? false;
-    this.contentType = init.contentType ?? defaultContentType;
+    this.contentType = init.contentType ?? grpcContentType;
   }
 }
 
-export const defaultContentType = 'application/grpc';
-const noMetadata: Metadata = new Map();
+export const grpcContentType = 'application/grpc';
+const noMetadata: CallMetadata = new Map();
 
 /**
  * Whether etcd would pass a request with this content type to gRPC. All others go to the HTTP
  * handler.
  */
 export function isGrpcContentType(contentType: string | undefined): boolean {
-  return contentType !== undefined && contentType.startsWith(defaultContentType);
+  return contentType !== undefined && contentType.startsWith(grpcContentType);
 }
 
 export interface GrpcServerOptions {
-  readonly table: HandlerTable;
+  readonly table: GrpcHandlerTable;
   readonly limits: WireLimits;
   readonly clock: Clock;
-  readonly observer?: WireObserver | undefined;
+  readonly observer?: GrpcCallObserver | undefined;
   /** Called for each call, if given. */
   readonly tracer?: CallTracer | undefined;
   /** Reports how long the handling of what one connection sent took without a pause. */
@@ -147,7 +147,7 @@ export class GrpcServer {
   readonly wheel: DeadlineWheel;
   readonly tracer: CallTracer | undefined;
   readonly worked: (ms: number) => void;
-  readonly #entries = new Map<string, MethodEntry>();
+  readonly #entries = new Map<string, GrpcMethodEntry>();
   readonly #services = new Set<string>();
   readonly #onHandlerError: (error: unknown) => void;
   /** Number of open calls. */
@@ -164,7 +164,7 @@ export class GrpcServer {
     this.tracer = options.tracer;
     this.worked = options.onWorked ?? ((): void => undefined);
     this.#onHandlerError = options.onHandlerError ?? rethrowOutside;
-    const observer = options.observer ?? silentObserver;
+    const observer = options.observer ?? noopCallObserver;
     for (const [path, { method, handler, short }] of options.table.unary) {
       this.#add(path, {
         method,
@@ -173,7 +173,7 @@ export class GrpcServer {
         observer: observer.method(method),
         waits: short !== true,
         isShort: typeof short === 'function' ? (short as (request: unknown) => boolean) : undefined,
-        lasting: isLasting(method),
+        lasting: isLongLivedMethod(method),
       });
     }
     for (const [path, { method, handler }] of options.table.streams) {
@@ -183,12 +183,12 @@ export class GrpcServer {
         stream: handler,
         observer: observer.method(method),
         waits: false,
-        lasting: isLasting(method),
+        lasting: isLongLivedMethod(method),
       });
     }
   }
 
-  #add(path: string, entry: MethodEntry): void {
+  #add(path: string, entry: GrpcMethodEntry): void {
     this.#entries.set(path, entry);
     this.#services.add(path.slice(1, path.lastIndexOf('/')));
   }
@@ -196,7 +196,7 @@ export class GrpcServer {
   /**
    * Checks the headers of a gRPC request. `fields` are the regular ones, with names in lower case.
    */
-  head(method: string, path: string, authority: string, fields: readonly HeaderField[]): CallHead {
+  head(method: string, path: string, authority: string, fields: readonly HeaderField[]): GrpcRequestHead {
     let timeout: string | undefined;
     let encoding: string | undefined;
     let contentType = '';
@@ -205,9 +205,9 @@ export class GrpcServer {
       else if (name === 'grpc-timeout') timeout = value;
       else if (name === 'grpc-encoding') encoding = value;
     }
-    const refuse = (httpStatus: number, code: Code, message: string): CallHead =>
-      new CallHead({ metadata: noMetadata, httpStatus, refusal: { code, message } });
-    const next = contentType.charAt(defaultContentType.length);
+    const refuse = (httpStatus: number, code: Code, message: string): GrpcRequestHead =>
+      new GrpcRequestHead({ metadata: noMetadata, httpStatus, refusal: { code, message } });
+    const next = contentType.charAt(grpcContentType.length);
     if (next !== '' && next !== '+' && next !== ';') {
       return refuse(415, Code.InvalidArgument, `invalid gRPC request content-type ${JSON.stringify(contentType)}`);
     }
@@ -216,15 +216,15 @@ export class GrpcServer {
     }
     let timeoutMs = Infinity;
     if (timeout !== undefined) {
-      const parsed = parseTimeout(timeout);
+      const parsed = parseGrpcTimeout(timeout);
       if (typeof parsed === 'string') return refuse(400, Code.Internal, `malformed grpc-timeout: ${parsed}`);
       timeoutMs = parsed;
     }
-    let metadata: Metadata;
+    let metadata: CallMetadata;
     try {
-      metadata = metadataOf(authority, fields);
+      metadata = parseRequestMetadata(authority, fields);
     } catch (error) {
-      if (!(error instanceof BadBinaryMetadata)) throw error;
+      if (!(error instanceof BinaryMetadataError)) throw error;
       return refuse(400, Code.Internal, error.message);
     }
     const entry = this.#entries.get(path);
@@ -233,7 +233,7 @@ export class GrpcServer {
     if (encoding !== undefined && encoding !== '' && !gzip && encoding !== 'identity') {
       return refuse(200, Code.Unimplemented, `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encoding)}`);
     }
-    return new CallHead({ entry, metadata, timeoutMs, gzip, contentType });
+    return new GrpcRequestHead({ entry, metadata, timeoutMs, gzip, contentType });
   }
 
   #unknown(path: string): string {
@@ -272,8 +272,8 @@ function rethrowOutside(error: unknown): void {
  * Answers between these sizes are compressed for clients that use gzip. Compressing smaller ones is
  * not worthwhile, and larger ones would block the event loop.
  */
-const gzipAnswerBytesMin = 1_024;
-const gzipAnswerBytesMax = 65_536;
+const gzipResponseBytesMin = 1_024;
+const gzipResponseBytesMax = 65_536;
 /**
  * Requests up to this compressed size are decompressed directly, larger ones in the thread pool.
  */
@@ -294,8 +294,8 @@ const manyRequests: Status = {
  * A unary or streaming call on a server. The binding passes events to it with `data`, `halfClose`
  * and `cancel`.
  */
-export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, HandledCall {
-  readonly peer: PeerInfo;
+export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, CompletedCallInfo {
+  readonly peer: CallPeerInfo;
   readonly deadline: number;
   readonly span: CallSpan | undefined;
   request: unknown = undefined;
@@ -322,11 +322,11 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
    */
   done = false;
   readonly #server: GrpcServer;
-  readonly #head: CallHead;
-  readonly #entry: MethodEntry;
-  readonly #carrier: CallCarrier;
+  readonly #head: GrpcRequestHead;
+  readonly #entry: GrpcMethodEntry;
+  readonly #transport: CallTransport;
   readonly #startedMs: number;
-  #reader: MessageReader | undefined = undefined;
+  #reader: GrpcMessageReader | undefined = undefined;
   /** Number of received messages; a call without a request stream has one. */
   #messages = 0;
   #paused = false;
@@ -336,18 +336,18 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
   #draining = false;
   /** For an answer in parts: its announced size, the remaining bytes, and its first part. */
   #announced = 0;
-  #owed = 0;
+  #remainingBytes = 0;
   #firstParts: readonly Uint8Array[] | undefined = undefined;
 
   /**
    * `head.entry` must be set, since refused requests get no call. `nowMs` is the monotonic time of
    * arrival. `timeoutMs` is not in the head, so that requests that differ only in it can share one.
    */
-  constructor(server: GrpcServer, head: CallHead, carrier: CallCarrier, peer: PeerInfo, nowMs: number, timeoutMs: number) {
+  constructor(server: GrpcServer, head: GrpcRequestHead, carrier: CallTransport, peer: CallPeerInfo, nowMs: number, timeoutMs: number) {
     this.#server = server;
     this.#head = head;
-    this.#entry = head.entry as MethodEntry;
-    this.#carrier = carrier;
+    this.#entry = head.entry as GrpcMethodEntry;
+    this.#transport = carrier;
     this.peer = peer;
     this.#startedMs = nowMs;
     this.deadline = nowMs + timeoutMs;
@@ -360,24 +360,24 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     return this.#entry.method;
   }
 
-  get metadata(): Metadata {
+  get metadata(): CallMetadata {
     return this.#head.metadata;
   }
 
   get bufferedBytes(): number {
-    return this.#carrier.bufferedBytes;
+    return this.#transport.bufferedBytes;
   }
 
   get waitsForConnection(): boolean {
-    return this.#carrier.sendable === true;
+    return this.#transport.sendable === true;
   }
 
   get congested(): boolean {
-    return this.#carrier.congested === true;
+    return this.#transport.congested === true;
   }
 
   get connectionLoad(): ConnectionLoad | undefined {
-    return this.#carrier.connectionLoad;
+    return this.#transport.connectionLoad;
   }
 
   /** Bytes in memory for incomplete or undelivered messages. */
@@ -415,7 +415,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     try {
       handler(this);
     } catch (error) {
-      this.#thrown(error);
+      this.#onHandlerThrow(error);
     }
   }
 
@@ -436,7 +436,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
           return;
         }
       }
-      this.#reader = new MessageReader();
+      this.#reader = new GrpcMessageReader();
     }
     this.#reader.push(chunk);
     this.#pump();
@@ -471,7 +471,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     try {
       onDrain();
     } catch (error) {
-      this.#thrown(error);
+      this.#onHandlerThrow(error);
     } finally {
       this.#draining = false;
     }
@@ -503,7 +503,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     }
     // Set before using the carrier, which may report that the stream has ended.
     this.done = true;
-    const bytes = this.#carrier.sendMessage(this.#entry.method.response as Codec<unknown>, response, true);
+    const bytes = this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, true);
     this.#entry.observer.sent(bytes);
     this.#close(Code.OK);
   }
@@ -514,9 +514,9 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
 
   replyBegin(bytes: number): boolean {
     if (this.done || this.#isTooLarge(bytes)) return false;
-    this.#carrier.sendBegin(bytes);
+    this.#transport.sendBegin(bytes);
     this.#announced = bytes;
-    this.#owed = bytes;
+    this.#remainingBytes = bytes;
     return true;
   }
 
@@ -524,21 +524,21 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     if (this.done) return false;
     // The log only needs the beginning of the answer.
     this.#firstParts ??= parts.slice(0, 1);
-    for (const part of parts) this.#owed -= part.length;
-    invariant(this.#owed >= 0, 'an answer is as long as announced', { method: this.#entry.method.path });
-    const last = this.#owed === 0;
+    for (const part of parts) this.#remainingBytes -= part.length;
+    invariant(this.#remainingBytes >= 0, 'an answer is as long as announced', { method: this.#entry.method.path });
+    const last = this.#remainingBytes === 0;
     if (last) this.done = true;
-    this.#carrier.sendMore(parts, last);
+    this.#transport.sendMore(parts, last);
     if (!last) return this.#afterSend();
     this.#entry.observer.sent(this.#announced);
-    this.#answered(this.#firstParts);
+    this.#closeWithResponse(this.#firstParts);
     return true;
   }
 
   send(response: unknown): boolean {
     if (this.done) return false;
     if (this.#head.gzip) this.#sendBody([this.#entry.method.response.encode(response as never)], false);
-    else this.#entry.observer.sent(this.#carrier.sendMessage(this.#entry.method.response as Codec<unknown>, response, false));
+    else this.#entry.observer.sent(this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, false));
     return this.#afterSend();
   }
 
@@ -559,7 +559,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
   pause(): void {
     if (this.#paused || this.done) return;
     this.#paused = true;
-    this.#carrier.setPaused(true);
+    this.#transport.setPaused(true);
   }
 
   resume(): void {
@@ -568,7 +568,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     if (this.#inflating) return;
     if (this.#reader !== undefined) this.#pump();
     if (this.#paused || this.done || this.#inflating) return;
-    this.#carrier.setPaused(false);
+    this.#transport.setPaused(false);
     if (this.#halfClosed) this.#endOfInput();
   }
 
@@ -576,7 +576,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
 
   #afterSend(): boolean {
     if (this.done) return false;
-    if (this.#carrier.bufferedBytes < this.#server.limits.streamHighWaterBytes) return true;
+    if (this.#transport.bufferedBytes < this.#server.limits.streamHighWaterBytes) return true;
     this.#wantsDrain = true;
     return false;
   }
@@ -586,16 +586,16 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     for (const part of parts) bytes += part.length;
     if (this.#isTooLarge(bytes)) return;
     if (last) this.done = true;
-    if (this.#head.gzip && bytes >= gzipAnswerBytesMin && bytes <= gzipAnswerBytesMax) {
+    if (this.#head.gzip && bytes >= gzipResponseBytesMin && bytes <= gzipResponseBytesMax) {
       const zipped = gzipSync(parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts), { level: zlibConstants.Z_BEST_SPEED });
-      this.#carrier.sendParts([zipped], zipped.length, true, last);
-    } else this.#carrier.sendParts(parts, bytes, false, last);
+      this.#transport.sendParts([zipped], zipped.length, true, last);
+    } else this.#transport.sendParts(parts, bytes, false, last);
     this.#entry.observer.sent(bytes);
     if (!last) return;
-    this.#answered(parts);
+    this.#closeWithResponse(parts);
   }
 
-  #answered(parts: readonly Uint8Array[]): void {
+  #closeWithResponse(parts: readonly Uint8Array[]): void {
     this.answer = parts;
     this.#close(Code.OK);
     this.answer = undefined;
@@ -613,8 +613,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
   #finish(status: Status): void {
     this.done = true;
     this.failure = status;
-    if (this.#owed > 0) this.#carrier.breakOff(status);
-    else this.#carrier.sendStatus(status);
+    if (this.#remainingBytes > 0) this.#transport.abortMidMessage(status);
+    else this.#transport.sendStatus(status);
     this.#close(status.code);
   }
 
@@ -638,7 +638,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     }
   }
 
-  #thrown(error: unknown): void {
+  #onHandlerThrow(error: unknown): void {
     if (error instanceof RpcError) {
       this.refuse(error.status);
       return;
@@ -649,7 +649,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
 
   /** Delivers complete messages while the handler accepts them. */
   #pump(): void {
-    const reader = this.#reader as MessageReader;
+    const reader = this.#reader as GrpcMessageReader;
     const limit = this.#server.limits.recvMessageBytesMax;
     while (!this.#paused && !this.done && !this.#inflating) {
       if (!reader.next(limit)) break;
@@ -684,7 +684,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
       return;
     }
     this.#inflating = true;
-    this.#carrier.setPaused(true);
+    this.#transport.setPaused(true);
     gunzip(body, options, (error, plain) => {
       this.#inflating = false;
       if (this.done) return;
@@ -696,7 +696,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
       if (this.done || this.#paused) return;
       this.#pump();
       if (this.done || this.#paused || this.#inflating) return;
-      this.#carrier.setPaused(false);
+      this.#transport.setPaused(false);
       if (this.#halfClosed) this.#endOfInput();
     });
   }
@@ -722,8 +722,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     try {
       message = entry.method.request.decode(body);
     } catch (error) {
-      if (!(error instanceof DecodeError)) {
-        this.#thrown(error);
+      if (!(error instanceof ProtoDecodeError)) {
+        this.#onHandlerThrow(error);
         return;
       }
       const what = entry.unary === undefined ? 'failed to unmarshal the received message' : 'error unmarshalling request';
@@ -738,7 +738,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
         entry.unary(this);
       } else this.onMessage?.(message);
     } catch (error) {
-      this.#thrown(error);
+      this.#onHandlerThrow(error);
     }
   }
 
@@ -764,7 +764,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Handled
     try {
       this.onHalfClose?.();
     } catch (error) {
-      this.#thrown(error);
+      this.#onHandlerThrow(error);
     }
   }
 }

@@ -15,7 +15,7 @@ const bundles = [
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
   '/etc/ssl/cert.pem',
 ] as const;
-const folders = ['/etc/ssl/certs', '/etc/pki/tls/certs'] as const;
+const certDirs = ['/etc/ssl/certs', '/etc/pki/tls/certs'] as const;
 /** Maximum number of certificates that are read; a system has about 150. */
 const certificatesMax = 4096;
 
@@ -23,7 +23,7 @@ const certificatesMax = 4096;
  * All authorities in one PEM text, without duplicates; undefined if the system has none, for
  * example because the package is not installed.
  */
-export function systemAuthorities(env: Readonly<Record<string, string | undefined>> = process.env): string | undefined {
+export function loadSystemCAs(env: Readonly<Record<string, string | undefined>> = process.env): string | undefined {
   const found = new Set<string>();
   const take = (path: string): boolean => {
     let text: string;
@@ -43,14 +43,14 @@ export function systemAuthorities(env: Readonly<Record<string, string | undefine
   else bundles.some(take);
   // The system's folder has the same certificates as its bundle, in hundreds of files. Read it only
   // if there is no bundle.
-  if (dirs !== '') for (const dir of dirs.split(':')) takeFolder(dir, take);
-  else if (file === '' && found.size === 0) for (const dir of folders) takeFolder(dir, take);
+  if (dirs !== '') for (const dir of dirs.split(':')) readCertDir(dir, take);
+  else if (file === '' && found.size === 0) for (const dir of certDirs) readCertDir(dir, take);
   if (found.size === 0) return undefined;
   if (extra !== '') take(extra);
   return [...found].join('\n');
 }
 
-function takeFolder(dir: string, take: (path: string) => boolean): void {
+function readCertDir(dir: string, take: (path: string) => boolean): void {
   let names: string[];
   try {
     names = readdirSync(dir);

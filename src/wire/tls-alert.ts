@@ -41,7 +41,7 @@ const suites: ReadonlyMap<string, Suite> = new Map([
  * One side's first application secret from a line of a key log (NSS format); undefined for other
  * lines.
  */
-export function secretOf(line: Buffer, side: 'CLIENT' | 'SERVER'): Buffer | undefined {
+export function parseKeyLogSecret(line: Buffer, side: 'CLIENT' | 'SERVER'): Buffer | undefined {
   const m = /^(CLIENT|SERVER)_TRAFFIC_SECRET_0 [0-9a-f]+ ([0-9a-f]+)/.exec(line.toString('latin1'));
   return m?.[1] === side ? Buffer.from(m[2] as string, 'hex') : undefined;
 }
@@ -50,15 +50,15 @@ export function secretOf(line: Buffer, side: 'CLIENT' | 'SERVER'): Buffer | unde
  * The alert for a client, from a server that has sent nothing after its handshake. Undefined
  * without TLS 1.3.
  */
-export function serverAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
-  return alertAfterHandshake(socket, secret, alertOf(socket), socket.isSessionReused() ? ticketRecordsResumed : ticketRecords);
+export function buildServerTlsAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
+  return alertAfterHandshake(socket, secret, chooseAlertCode(socket), socket.isSessionReused() ? ticketRecordsResumed : ticketRecords);
 }
 
 /**
  * The alert for a server whose certificate is refused, from a client that has sent nothing after
  * its handshake.
  */
-export function clientAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
+export function buildClientTlsAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
   return alertAfterHandshake(socket, secret, badCertificate, 0);
 }
 
@@ -82,7 +82,7 @@ function alertAfterHandshake(socket: TLSSocket, secret: Uint8Array, alert: numbe
 }
 
 /** The same alert code that Go would choose for this certificate. */
-function alertOf(socket: TLSSocket): number {
+function chooseAlertCode(socket: TLSSocket): number {
   if (socket.getPeerX509Certificate() === undefined) return certificateRequired;
   if (socket.authorized) return badCertificate;
   const code = String(socket.authorizationError ?? '');

@@ -15,7 +15,7 @@ export interface TlsFileNames {
  * stay in use
  * @throws Node's error for unreadable files; errors of `check`
  */
-export function tlsFromFiles(names: TlsFileNames, check?: (material: TlsMaterial) => void): ChannelTls {
+export function loadTlsFromFiles(names: TlsFileNames, check?: (material: TlsMaterial) => void): ChannelTls {
   const read = (name: string | undefined): Buffer | undefined => (name === undefined || name === '' ? undefined : readFileSync(name));
   const renew = (): TlsMaterial => {
     const material = { ca: read(names.caFile), cert: read(names.certFile), key: read(names.keyFile) };

@@ -2,7 +2,7 @@
  * Replaces OpenSSL's messages for failed handshakes by those in etcd's log, which operators know.
  */
 
-const words = new Map([
+const handshakeMessages = new Map([
   ['ERR_SSL_UNSUPPORTED_PROTOCOL', 'tls: client offered only unsupported versions'],
   ['ERR_SSL_HTTP_REQUEST', 'tls: first record does not look like a TLS handshake'],
   ['ERR_SSL_HTTPS_PROXY_REQUEST', 'tls: first record does not look like a TLS handshake'],
@@ -22,9 +22,9 @@ const words = new Map([
   ['ECONNRESET', 'EOF'],
 ]);
 
-export function handshakeError(error: Error): string {
+export function formatTlsHandshakeError(error: Error): string {
   // OpenSSL 3.0 puts the version that introduced an alert into its name; OpenSSL 3.5 writes
   // "SSL/TLS" for the oldest ones.
   const code = ((error as NodeJS.ErrnoException).code ?? '').replace(/^ERR_SSL_(?:SSLV3|TLSV1|TLSV13|SSL\/TLS)_ALERT_/, 'ERR_SSL_ALERT_');
-  return words.get(code) ?? error.message.trim();
+  return handshakeMessages.get(code) ?? error.message.trim();
 }

@@ -9,7 +9,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';
-import { utf8, utf8Text } from '../base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse } from './http.ts';
 
 const acceptSuffix = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
@@ -155,7 +155,7 @@ class WebSocketCall {
       return this.#close(closeCode.protocol);
     if (length + this.#messageBytes > this.#bytesMax) return this.#close(closeCode.tooBig);
     if (input.length < at + 4 + length) return false;
-    const payload = unmasked(input.subarray(at + 4, at + 4 + length), input.subarray(at, at + 4));
+    const payload = unmaskPayload(input.subarray(at + 4, at + 4 + length), input.subarray(at, at + 4));
     this.#input = this.#room = input.subarray(at + 4 + length);
     switch (kind) {
       case opcode.ping:
@@ -229,7 +229,7 @@ class WebSocketCall {
   }
 }
 
-function unmasked(payload: Buffer, mask: Buffer): Buffer {
+function unmaskPayload(payload: Buffer, mask: Buffer): Buffer {
   const out = Buffer.allocUnsafe(payload.length);
   for (let i = 0; i < payload.length; i++) out[i] = (payload[i] ?? 0) ^ (mask[i & 3] ?? 0);
   return out;
@@ -287,7 +287,7 @@ class SocketResponse implements HttpResponse {
 
   write(chunk: Uint8Array | string): boolean {
     const text = typeof chunk === 'string' ? chunk : utf8Text(chunk);
-    return this.#send(utf8(text.endsWith('\n') ? text.slice(0, -1) : text));
+    return this.#send(utf8Bytes(text.endsWith('\n') ? text.slice(0, -1) : text));
   }
 
   abort(): void {

@@ -5,20 +5,20 @@
  * store, it completes the index. It ends after one job. Other threads with the same code help it to
  * read a long log.
  */
-import { buildStore } from '../store/bbolt/build-store.ts';
+import { buildStoreFromBolt } from '../store/bbolt/build-store.ts';
 import { tryUnlink } from '../store/files.ts';
-import { checkpointName } from '../store/revlog/checkpoint.ts';
-import { removeDamagedIndex } from '../store/revlog/index-copy.ts';
+import { checkpointFileName } from '../store/revlog/checkpoint.ts';
+import { removeCorruptIndex } from '../store/revlog/index-copy.ts';
 import { defaultBackendOptions, openBackend } from '../store/revlog/log-backend.ts';
 import { parentPort, workerData } from 'node:worker_threads';
 import { type Log, silentLog } from '../base/log.ts';
-import { spareAddresses } from '../host/address-space.ts';
-import { lowerPriority } from '../host/low-priority.ts';
+import { conserveAddressSpace } from '../host/address-space.ts';
+import { lowerThreadPriority } from '../host/low-priority.ts';
 import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/real-disk.ts';
-import { HelperThread, type HelperSeat, serveJobs } from '../host/helper-thread.ts';
-import type { StoreBuildAnswer, StoreBuildJob } from '../host/store-builder.ts';
-import { type SegmentHelper, SegmentReading } from '../store/revlog/segment-rows.ts';
+import { HelperThread, type HelperThreadChannel, serveHelperJobs } from '../host/helper-thread.ts';
+import type { StoreBuildMessage, StoreBuildJob } from '../host/store-builder.ts';
+import { type SegmentScanWorker, SegmentScanner } from '../store/revlog/segment-rows.ts';
 
 /** While a file is converted, a lower priority than the event loop and the disk threads. */
 const niceness = 10;
@@ -26,48 +26,48 @@ const niceness = 10;
 const sliceMs = 50;
 
 const port = parentPort as NonNullable<typeof parentPort>;
-const answer = (a: StoreBuildAnswer): void => port.postMessage(a);
+const postResult = (a: StoreBuildMessage): void => port.postMessage(a);
 
 /** Passes log lines to the member, which writes them. */
 const log: Log = {
   ...silentLog,
-  info: (message, fields) => answer({ level: 'info', message, fields }),
-  warn: (message, fields) => answer({ level: 'warn', message, fields }),
-  error: (message, fields) => answer({ level: 'error', message, fields }),
+  info: (message, fields) => postResult({ level: 'info', message, fields }),
+  warn: (message, fields) => postResult({ level: 'warn', message, fields }),
+  error: (message, fields) => postResult({ level: 'error', message, fields }),
 };
 
 async function build({ from, to, unsafeNoFsync }: StoreBuildJob): Promise<void> {
   const disk = new RealDisk({ unsafeNoFsync });
   const clock = new RealClock();
   if (from !== undefined) {
-    await buildStore({ disk, clock, log: silentLog, from, to, sliceMs });
+    await buildStoreFromBolt({ disk, clock, log: silentLog, from, to, sliceMs });
     return;
   }
-  removeDamagedIndex(disk, to);
-  const startSegmentHelper = (): SegmentHelper =>
-    new HelperThread((helper) => port.postMessage({ helper } satisfies StoreBuildAnswer, [helper.port]));
+  removeCorruptIndex(disk, to);
+  const startSegmentHelper = (): SegmentScanWorker =>
+    new HelperThread((helper) => port.postMessage({ helper } satisfies StoreBuildMessage, [helper.port]));
   const store = openBackend({ ...defaultBackendOptions, disk, clock, log, dir: to, opensDamaged: true, startSegmentHelper });
   // Do not write this index: the member would open the store without reading every row, and not
   // notice the damage.
   if (store.damagedAtOpen.length > 0) {
     store.abandon();
-    tryUnlink(disk, `${to}/${checkpointName}`);
+    tryUnlink(disk, `${to}/${checkpointFileName}`);
   } else await store.close();
 }
 
 /** Reads segments for another thread with this code. */
-function help(seat: HelperSeat, dir: string): void {
-  const reading = new SegmentReading({ disk: new RealDisk(), dir });
-  serveJobs(seat, (job: Parameters<SegmentReading['answer']>[0]) => reading.answer(job));
+function serveSegmentScans(seat: HelperThreadChannel, dir: string): void {
+  const reading = new SegmentScanner({ disk: new RealDisk(), dir });
+  serveHelperJobs(seat, (job: Parameters<SegmentScanner['answer']>[0]) => reading.answer(job));
 }
 
 const job = workerData as StoreBuildJob;
-spareAddresses();
+conserveAddressSpace();
 // A member that only lacks the index has nothing else to do meanwhile.
-if (job.from !== undefined) lowerPriority(niceness);
-if (job.helper !== undefined) help(job.helper, job.to);
+if (job.from !== undefined) lowerThreadPriority(niceness);
+if (job.helper !== undefined) serveSegmentScans(job.helper, job.to);
 else
   build(job).then(
-    () => answer({ error: undefined }),
-    (error: unknown) => answer({ error: error instanceof Error ? error.message : String(error) }),
+    () => postResult({ error: undefined }),
+    (error: unknown) => postResult({ error: error instanceof Error ? error.message : String(error) }),
   );

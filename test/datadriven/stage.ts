@@ -1,6 +1,6 @@
 /** The members, their disks and the network between them that the verbs act on. Nothing happens by itself. */
 import { SeededRandom, type Random } from '../../src/base/random.ts';
-import { changeOf, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
+import { decodeConfChangeEntry, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
 import {
   emptyConfState,
   type ConfState,
@@ -172,7 +172,7 @@ export class Stage {
       if (next.Index !== actor.applied + 1) throw new RangeError(`${actor.id} applies ${next.Index} after ${actor.applied}`);
       this.say(`${actor.id} applies ${textOfEntry(next)}`);
       actor.applied = next.Index;
-      const change = isConfChangeEntry(next) ? changeOf(next) : undefined;
+      const change = isConfChangeEntry(next) ? decodeConfChangeEntry(next) : undefined;
       if (change !== undefined) actor.confState = node.applyConfChange(change);
     }
     node.applied(actor.applied);

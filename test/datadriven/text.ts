@@ -1,5 +1,5 @@
 /** How things look in a transcript. */
-import { changeOf, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
+import { decodeConfChangeEntry, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
 import { StateType, type ProgressStatus, type RaftStatus } from '../../src/raft/machine.ts';
 import {
   ConfChangeTransition,
@@ -34,7 +34,7 @@ export function textOfMessage(m: Message): string {
 
 export function textOfEntry(e: Entry): string {
   const place = e.Index === 0 ? '' : `${e.Index}@${e.Term}`;
-  const change = isConfChangeEntry(e) ? changeOf(e) : undefined;
+  const change = isConfChangeEntry(e) ? decodeConfChangeEntry(e) : undefined;
   let data = change === undefined ? textOfData(e.Data) : `${e.Type === EntryType.EntryConfChange ? 'v1' : 'v2'}(${textOfChange(change)})`;
   if (change === undefined && e.Type !== EntryType.EntryNormal) data = `type ${e.Type} ${data}`;
   return [place, data].filter((part) => part !== '').join(' ');

@@ -5,8 +5,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { describe, expect, it } from 'vitest';
-import { root } from '../../src/commands/client-commands.ts';
-import { frequentRoot } from '../../src/commands/frequent-commands.ts';
+import { clientRootCommand } from '../../src/commands/client-commands.ts';
+import { frequentRootCommand } from '../../src/commands/frequent-commands.ts';
 import { scratch, top } from '../support/member.ts';
 
 describe('the bundles', () => {
@@ -29,8 +29,8 @@ process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cac
   };
 
   it('have the frequent commands in one of their own', () => {
-    expect(frequentRoot.commands?.map((c) => c.name)).toEqual(frequent);
-    expect(root.commands).toEqual(expect.arrayContaining([...(frequentRoot.commands ?? [])]));
+    expect(frequentRootCommand.commands?.map((c) => c.name)).toEqual(frequent);
+    expect(clientRootCommand.commands).toEqual(expect.arrayContaining([...(frequentRootCommand.commands ?? [])]));
   });
 
   it.each([

@@ -2,22 +2,22 @@
  * Known mistakes, to test the tester: each is put on through a seam that only a simulation has (a disk around the disk, a method of a running
  * member replaced), and each must be found. None of them can be switched on in a server.
  */
-import { DiskError, type DiskFile, type DiskOp, type DiskStat, type DiskThread, type OpenOptions } from '../../src/base/disk.ts';
+import { DiskError, type DiskFile, type DiskOp, type DiskStat, type DiskThread, type FileOpenOptions } from '../../src/base/disk.ts';
 import { ConfChangeCodec } from '../../src/api/gen/raftpb.ts';
-import { type MemberId, MessageType, noMember } from '../../src/raft/types.ts';
+import { type MemberId, MessageType, noMemberId } from '../../src/raft/types.ts';
 import { type RaftMachine, type Ready, type ReadState, StateType } from '../../src/raft/machine.ts';
 import { RaftLog } from '../../src/raft/log.ts';
 import { ProgressTracker } from '../../src/raft/tracker/tracker.ts';
-import { CorruptError } from '../../src/store/backend.ts';
+import { StoreCorruptError } from '../../src/store/backend.ts';
 import type { WatchHub } from '../../src/server/mvcc/watch-hub.ts';
 import type { WatchStream } from '../../src/server/mvcc/watch-stream.ts';
-import { type DeadFilter, IndexLoad } from '../../src/store/revlog/index-load.ts';
+import { type DeadRowFilter, IndexBulkLoader } from '../../src/store/revlog/index-load.ts';
 import { LogBackend } from '../../src/store/revlog/log-backend.ts';
 import { LogScan, SnapshotExpiredError } from '../../src/store/revlog/log-scan.ts';
 import { RevisionSet } from '../../src/store/revlog/revision-set.ts';
-import { headerRecordBytes, laterVersion } from '../../src/store/revlog/format.ts';
-import { UnplacedDead } from '../../src/store/revlog/unplaced-dead.ts';
-import { LogRetention } from '../../src/server/consensus/log-retention.ts';
+import { headerRecordBytes, newerFormatVersion } from '../../src/store/revlog/format.ts';
+import { UnmarkedDeadRows } from '../../src/store/revlog/unplaced-dead.ts';
+import { CatchUpLogRetention } from '../../src/server/consensus/log-retention.ts';
 import { WalError } from '../../src/server/wal/errors.ts';
 import { WAL } from '../../src/server/wal/wal.ts';
 import type { Bug } from './cluster.ts';
@@ -74,13 +74,13 @@ class ForgetfulDisk extends DiskAround {
 
 /** Does not see what a segment of a later format is. */
 class ShortSightedDisk extends DiskAround {
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     const file = super.open(path, options);
     if (!path.endsWith('.seg')) return file;
     const read = file.read.bind(file);
     file.read = (into, position) => {
       const n = read(into, position);
-      if (position === 0 && n === headerRecordBytes && laterVersion(Buffer.from(into)) !== undefined) into.fill(0);
+      if (position === 0 && n === headerRecordBytes && newerFormatVersion(Buffer.from(into)) !== undefined) into.fill(0);
       return n;
     };
     return file;
@@ -98,7 +98,7 @@ class UnforgivingDisk extends DiskAround {
     this.#code = code;
   }
 
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     const file = this.#strict(() => super.open(path, options));
     const read = file.read.bind(file);
     file.read = (into, position) => this.#strict(() => read(into, position));
@@ -436,16 +436,16 @@ export const bugs: readonly Bug[] = [
             before.call(this, main, sub);
           };
         }),
-        replace(IndexLoad.prototype, 'finish', (before) => {
-          return function (this: IndexLoad, dead) {
-            const leftOut: DeadFilter['leftOut'] = (...row) => {
+        replace(IndexBulkLoader.prototype, 'finish', (before) => {
+          return function (this: IndexBulkLoader, dead) {
+            const leftOut: DeadRowFilter['leftOut'] = (...row) => {
               missing--;
               dead?.leftOut(...row);
             };
             const rows = before.call(this, dead && { isDead: dead.isDead, leftOut });
             const isWhole = missing === 0;
             missing = 0;
-            if (!isWhole) throw new CorruptError({ path: 'log', offset: 0, what: 'a dead row is not there' });
+            if (!isWhole) throw new StoreCorruptError({ path: 'log', offset: 0, what: 'a dead row is not there' });
             return rows;
           };
         }),
@@ -468,7 +468,7 @@ export const bugs: readonly Bug[] = [
       let refused: MemberId | undefined;
       const applyConfChange = raft.applyConfChange.bind(raft);
       raft.applyConfChange = (change) =>
-        applyConfChange('nodeId' in change && change.nodeId === noMember ? { ...change, nodeId: refused ?? noMember } : change);
+        applyConfChange('nodeId' in change && change.nodeId === noMemberId ? { ...change, nodeId: refused ?? noMemberId } : change);
       const { changes } = member;
       const apply = changes.apply.bind(changes);
       changes.apply = (entry) => {
@@ -622,8 +622,8 @@ export const bugs: readonly Bug[] = [
     faults: () => [{ at: 600, kind: 'refusesSnapshots', target: 0, ms: 500, dice: 0 }],
     // Keeps the whole log during each attempt, and the pause after it.
     install: () =>
-      replace(LogRetention.prototype, 'neededAfter', (before) => {
-        return function (this: LogRetention, nowMs, sinceBytes) {
+      replace(CatchUpLogRetention.prototype, 'neededAfter', (before) => {
+        return function (this: CatchUpLogRetention, nowMs, sinceBytes) {
           const index = before.call(this, nowMs, sinceBytes);
           return sinceBytes === undefined || index === Infinity ? index : 0;
         };
@@ -637,7 +637,7 @@ export const bugs: readonly Bug[] = [
       return { ...more, keys: 100, sizes: { ...sizes, hashedKeysMax: -1 } };
     },
     faults: every('readError', 50, 1),
-    install: () => replace(UnplacedDead.prototype, 'add', () => () => false),
+    install: () => replace(UnmarkedDeadRows.prototype, 'add', () => () => false),
   },
   {
     name: 'proposed-twice',

@@ -2,7 +2,7 @@
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../src/api/gen/etcdserverpb.ts';
 import { Compare_CompareResult, Compare_CompareTarget } from '../../src/api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../src/api/gen/methods.ts';
-import type { Init } from '../../src/api/proto-io.ts';
+import type { MessageInit } from '../../src/api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
 import type { ClusterMember } from '../../src/server/membership/cluster.ts';
@@ -50,7 +50,7 @@ export class Caller {
   call<Req, Res>(
     machine: Machine,
     method: MethodDef<Req, Res>,
-    request: Init<Req>,
+    request: MessageInit<Req>,
     done: (answer: Answer<Res>) => void,
     timeoutMs = requestTimeoutMs,
   ): void {
@@ -184,7 +184,7 @@ export class Caller {
 }
 
 export interface CallerStream<Req> {
-  send(request: Init<Req>): void;
+  send(request: MessageInit<Req>): void;
   pause(paused: boolean): void;
   /** No more comes of it. */
   cancel(): void;
@@ -247,7 +247,7 @@ export class KvClient {
     return extra < 16 ? tag : tag + 'x'.repeat(extra - 16);
   }
 
-  #put(key: string): Init<PutRequest> {
+  #put(key: string): MessageInit<PutRequest> {
     const { random } = this.#caller;
     const leases = [...this.#model.leases.keys()];
     const lease = leases.length > 0 && random.float() < 0.3 ? this.#caller.pick(leases) : 0n;

@@ -3,7 +3,7 @@ import { DiskError } from '../../src/base/disk.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { type FailpointController, setFailpoints } from '../../src/base/failpoint.ts';
 import type { SeededRandom } from '../../src/base/random.ts';
-import { idText } from '../../src/server/membership/ids.ts';
+import { formatIdAsHex } from '../../src/server/membership/ids.ts';
 import type { MemberId } from '../../src/raft/types.ts';
 import type { RunningServer } from '../../src/server/server.ts';
 import type { Fault, Knobs } from './knobs.ts';
@@ -134,7 +134,7 @@ export class Cluster {
     process.machine.memberId = memberId;
     this.#byId.set(memberId, process.machine);
     this.world.trace?.(
-      `${process.machine.name} is ${idText(memberId)}, term ${server.raft.term}, applied ${server.member.appliedIndex}, log to ${server.raft.lastIndex}`,
+      `${process.machine.name} is ${formatIdAsHex(memberId)}, term ${server.raft.term}, applied ${server.member.appliedIndex}, log to ${server.raft.lastIndex}`,
     );
     // Under load as well, where it has most to do.
     process.clock.every(releaseMs, () => void server.releaseMemory());

@@ -3,10 +3,10 @@
  * written to, without any data, with an older copy of it. The first three must serve as if nothing had happened (the second once its program is back);
  * the last two have forgotten what they acknowledged, and must stop before that costs anything.
  */
-import { settleDatabase } from '../../src/server/bootstrap/database-file.ts';
-import { adoptDatabase } from '../../src/server/offline/adopt.ts';
+import { reconcileDatabaseFile } from '../../src/server/bootstrap/database-file.ts';
+import { convertEtcdDatabaseInPlace } from '../../src/server/offline/adopt.ts';
 import { NewerFormatError } from '../../src/store/revlog/format-error.ts';
-import { headerRecordBytes, recordHeader } from '../../src/store/revlog/format.ts';
+import { headerRecordBytes, recordHeaderBytes } from '../../src/store/revlog/format.ts';
 import type { Log } from '../../src/base/log.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import type { Cluster } from './cluster.ts';
@@ -60,7 +60,7 @@ export function loseIndex(disk: SimDisk, dice: number): void {
 }
 
 /** Where a segment's header has its version, and the checksum over both. */
-const [checksumAt, versionAt] = [0, recordHeader + 8];
+const [checksumAt, versionAt] = [0, recordHeaderBytes + 8];
 
 /**
  * The machine had a newer program for a while, which wrote a segment in its own format. This one must say so and touch nothing: then the newer one comes
@@ -100,10 +100,10 @@ export function touchDatabase(disk: SimDisk): void {
  * no two runs would be alike.
  */
 export async function adoptFirst(process: Process, disk: Disk, log: Log): Promise<void> {
-  if (disk.stat(snapDir) === undefined || settleDatabase(disk, snapDir) !== 'changed') return;
+  if (disk.stat(snapDir) === undefined || reconcileDatabaseFile(disk, snapDir) !== 'changed') return;
   const { counts } = process.machine.cluster;
   const paths = { dataDir: 'data', memberDir: 'data/member', walDir: 'data/member/wal', snapDir, backendDir: storeDirs[0] as string };
-  await adoptDatabase({ disk, clock: process.clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
+  await convertEtcdDatabaseInPlace({ disk, clock: process.clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
   counts.takeOvers++;
   process.tookOver = true;
 }

@@ -1,5 +1,5 @@
 /** A disk around another: what a known mistake changes of it is overridden. */
-import type { Disk, DiskFile, DiskLock, DiskStat, DiskThread, OpenOptions } from '../../src/base/disk.ts';
+import type { Disk, DiskFile, DiskLock, DiskStat, DiskThread, FileOpenOptions } from '../../src/base/disk.ts';
 
 export class DiskAround implements Disk {
   readonly inner: Disk;
@@ -10,7 +10,7 @@ export class DiskAround implements Disk {
   mkdir(path: string, mode: number): void {
     this.inner.mkdir(path, mode);
   }
-  open(path: string, options: OpenOptions): DiskFile {
+  open(path: string, options: FileOpenOptions): DiskFile {
     return this.inner.open(path, options);
   }
   list(path: string): string[] {

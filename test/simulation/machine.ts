@@ -3,14 +3,14 @@ import { SeededRandom } from '../../src/base/random.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { DiskError } from '../../src/base/disk.ts';
 import type { Log } from '../../src/base/log.ts';
-import { SimpleTokens } from '../../src/server/auth/simple-tokens.ts';
+import { SimpleTokenProvider } from '../../src/server/auth/simple-tokens.ts';
 import type { MemberId } from '../../src/raft/types.ts';
 import { BootstrapError } from '../../src/server/bootstrap/bootstrap.ts';
-import { DataRefused } from '../../src/server/bootstrap/data-dir.ts';
-import { buildConfig } from '../../src/server/config/build-config.ts';
-import { readOptions } from '../../src/server/config/options.ts';
-import { MemberRemoved, type RunningServer, startServer, type StorageSizes } from '../../src/server/server.ts';
-import { CorruptError } from '../../src/store/backend.ts';
+import { UnusableDataError } from '../../src/server/bootstrap/data-dir.ts';
+import { buildServerConfig } from '../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../src/server/config/options.ts';
+import { MemberRemovedError, type RunningServer, startServer, type StorageSizes } from '../../src/server/server.ts';
+import { StoreCorruptError } from '../../src/store/backend.ts';
 import type { InProcessChannel } from '../../src/wire/in-process.ts';
 import { SimCrash, SimDisk } from './sim-disk.ts';
 import { adoptFirst } from './comebacks.ts';
@@ -155,8 +155,8 @@ export class Machine {
     this.process = process;
     world.trace?.(`${this.name} starts`);
     const random = world.random(`process ${this.number}.${this.incarnations}`);
-    const { config } = buildConfig(
-      readOptions({
+    const { config } = buildServerConfig(
+      readServerOptions({
         argv: [
           `--name=${this.name}`,
           `--data-dir=data`,
@@ -182,7 +182,7 @@ export class Machine {
         random,
         log: this.#log,
         hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
-        tokens: new SimpleTokens({ clock: process.clock, random: new SeededRandom(random.u32()), ttlMs: 300_000 }),
+        tokens: new SimpleTokenProvider({ clock: process.clock, random: new SeededRandom(random.u32()), ttlMs: 300_000 }),
         runtime: { name: 'simulator', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
         listen: false,
         transport: process.peers,
@@ -234,7 +234,7 @@ export class Machine {
       else cluster.refused(this, error, `${text}, but nobody has removed it`);
     } else if (error instanceof DiskError && (this.diskFaulty || world.now < this.lateErrorsUntil)) {
       cluster.counts.diskStops++;
-    } else if (error instanceof CorruptError && this.disk.failsRead?.(error.path) === true) {
+    } else if (error instanceof StoreCorruptError && this.disk.failsRead?.(error.path) === true) {
       // Without a segment's directory, the member cannot tell which rows to fetch. Its next start reads it again.
       cluster.counts.diskStops++;
     } else if (error instanceof BootstrapError && this.joining && process.server === undefined) {
@@ -253,7 +253,7 @@ export class Machine {
 
   /** It learned that it is no member any more: while it ran, or at a start, from the store. */
   #saysRemoved(error: unknown): boolean {
-    return error instanceof MemberRemoved || (error instanceof DataRefused && error.message.includes('permanently removed'));
+    return error instanceof MemberRemovedError || (error instanceof UnusableDataError && error.message.includes('permanently removed'));
   }
 
   /** `power`: what is not synced may be lost. */

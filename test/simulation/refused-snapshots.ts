@@ -1,5 +1,5 @@
 /** The rule for a leader whose snapshots a follower refuses: it keeps its write-ahead log only from the last attempt on. */
-import { listSegments } from '../../src/server/wal/replay.ts';
+import { listWalSegments } from '../../src/server/wal/replay.ts';
 import type { Process } from './machine.ts';
 
 const walDir = 'data/member/wal';
@@ -33,7 +33,7 @@ export class RefusedSnapshots {
     // The log is released only with the member's own snapshots.
     if (beforeLast === undefined || last === undefined || snapshotIndex === last.snapshotIndex) return;
     const neededAfter = Math.min(beforeLast.applied, snapshotIndex);
-    const [, second] = listSegments(machine.disk, walDir).filter(({ name }) => machine.disk.isLocked(`${walDir}/${name}`));
+    const [, second] = listWalSegments(machine.disk, walDir).filter(({ name }) => machine.disk.isLocked(`${walDir}/${name}`));
     if (second !== undefined && second.index < neededAfter)
       machine.cluster.world.fail(`${machine.name} keeps its log before entry ${second.index} for a member that refuses every snapshot`);
   }

@@ -15,10 +15,10 @@ import {
   type DiskOp,
   type DiskStat,
   type DiskThread,
-  type OpenOptions,
+  type FileOpenOptions,
 } from '../../src/base/disk.ts';
 import { invariant } from '../../src/base/invariant.ts';
-import { type HeldFile, heldOps, runDiskOp } from '../../src/base/memory-disk.ts';
+import { type RetainableFile, retainOpFiles, runDiskOp } from '../../src/base/memory-disk.ts';
 import type { Random } from '../../src/base/random.ts';
 import { SparseBytes } from '../../src/base/sparse-bytes.ts';
 
@@ -277,7 +277,7 @@ export class SimDisk implements Disk {
     }
   }
 
-  open(path: string, options: OpenOptions): DiskFile {
+  open(path: string, options: FileOpenOptions): DiskFile {
     const { dir, name } = this.#parent(path, 'open');
     let node = dir.current.get(name);
     if (node instanceof SimDir) throw new DiskError({ code: 'EISDIR', op: 'open', path });
@@ -517,7 +517,7 @@ export class SimDisk implements Disk {
   }
 }
 
-class SimFile implements HeldFile {
+class SimFile implements RetainableFile {
   readonly path: string;
   readonly #disk: SimDisk;
   readonly #node: SimInode;
@@ -615,7 +615,7 @@ class SimThread implements DiskThread {
   submit(ops: readonly DiskOp[], done: SimJob['done']): void {
     if (this.#epoch !== this.#disk.epoch) throw new SimCrash();
     invariant(!this.#closed, 'a job goes to an open thread', { thread: this.name });
-    this.#jobs.push({ ops: heldOps(ops), done });
+    this.#jobs.push({ ops: retainOpFiles(ops), done });
     if (this.#jobs.length === 1) this.#disk.clock.defer(() => this.#step(0, 0));
   }
 

@@ -4,27 +4,27 @@ import { silentLog } from '../../src/base/log.ts';
 import { errors, type Status } from '../../src/api/status.ts';
 import { type MemberId, type Message, MessageType } from '../../src/raft/types.ts';
 import type { RemoteClusterSource, RemoteClusterView } from '../../src/server/membership/remote-cluster.ts';
-import type { LeaseInfo, MemberDone } from '../../src/server/consensus/facade.ts';
+import type { LeaseInfo, MemberChangeCallback } from '../../src/server/consensus/facade.ts';
 import {
   type PeerAddress,
-  peerHashOf,
-  type PeerHash,
+  toPeerKvHash,
+  type PeerKvHash,
   type PeerTransport,
   type PeerVersion,
-  type StoreSource,
+  type SnapshotTransferSource,
 } from '../../src/server/consensus/peer-transport.ts';
 import type { ClusterMember } from '../../src/server/membership/cluster.ts';
 import { receiveSnapshot } from '../../src/server/peer/snapshot-receiver.ts';
-import { framedMessage } from '../../src/server/peer/snapshot-sender.ts';
-import type { HeldFiles } from '../../src/server/peer/store-format.ts';
-import { StoreInbox } from '../../src/server/peer/store-inbox.ts';
-import { receiveStore } from '../../src/server/peer/store-receiver.ts';
-import { writeStore } from '../../src/server/peer/store-sender.ts';
-import type { UploadBody } from '../../src/server/peer/upload.ts';
-import { completeIndex } from '../../src/server/start/complete-index.ts';
-import { serverVersion } from '../../src/base/version.ts';
-import { MemberRemoved, type RunningServer } from '../../src/server/server.ts';
-import { type BackendView, CorruptError, type Revision } from '../../src/store/backend.ts';
+import { lengthPrefixedRaftMessage } from '../../src/server/peer/snapshot-sender.ts';
+import type { PeerStoreInventory } from '../../src/server/peer/store-format.ts';
+import { StoreTransferInbox } from '../../src/server/peer/store-inbox.ts';
+import { receiveStoreFiles } from '../../src/server/peer/store-receiver.ts';
+import { writeStoreTransferBody } from '../../src/server/peer/store-sender.ts';
+import type { UploadBodyWriter } from '../../src/server/peer/upload.ts';
+import { ensureReceivedStoreIndex } from '../../src/server/start/complete-index.ts';
+import { etcdServerVersion } from '../../src/base/version.ts';
+import { MemberRemovedError, type RunningServer } from '../../src/server/server.ts';
+import { type BackendView, StoreCorruptError, type Revision } from '../../src/store/backend.ts';
 import { BoltSnapshot } from '../../src/store/bbolt/bolt-snapshot.ts';
 import { StoreClosedError } from '../../src/store/backend.ts';
 import type { LogBackend } from '../../src/store/revlog/log-backend.ts';
@@ -59,7 +59,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   #isStarted = false;
   #thread: DiskThread | undefined;
   #uploads = 0;
-  #inbox: StoreInbox | undefined;
+  #inbox: StoreTransferInbox | undefined;
   readonly #refused: RefusedSnapshots;
   #reader: DiskThread | undefined;
 
@@ -120,11 +120,11 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const server = this.#server;
     if (server === undefined || !process.alive || this.#stopped || !this.#isStarted) return 'raft is not running';
     const { member } = server;
-    if (member.cluster.isRemovedForGood(m.from)) {
+    if (member.cluster.isDurablyRemoved(m.from)) {
       // The sender's stream is answered: gone. Not that of a member that only passes on what the removed one asked.
       if (from.server?.member.memberId !== m.from) return 'cannot process message from removed member';
       this.#cluster.network.send(process.number, from.number, true, false, () => {
-        if (from.alive) from.machine.ended(from, new MemberRemoved('a peer says so'));
+        if (from.alive) from.machine.ended(from, new MemberRemovedError('a peer says so'));
       });
       return 'cannot process message from removed member';
     }
@@ -153,16 +153,16 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       clock: this.#process.clock,
       damaged: (error) => void (this.#server as RunningServer).member.kv.damaged(error),
     });
-    const write = async (to: UploadBody): Promise<void> => {
+    const write = async (to: UploadBodyWriter): Promise<void> => {
       await snapshot.totalBytes();
-      await to.write(framedMessage(message));
+      await to.write(lengthPrefixedRaftMessage(message));
       for (let piece = await snapshot.next(); piece !== undefined && !to.isOver; piece = await snapshot.next()) await to.write(piece);
     };
     this.#deliver(message, { kind: 'rows', write, close: () => snapshot.close() });
   }
 
   /** Some machines have an older release, which does not know the question. */
-  sendStore(to: MemberId, source: StoreSource): void {
+  sendStore(to: MemberId, source: SnapshotTransferSource): void {
     const target = this.#cluster.machineOf(to);
     const isRefused = target?.refusesSnapshots === true && this.#reaches(to);
     this.#refused.sent(target?.number ?? -1, isRefused);
@@ -172,10 +172,10 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     }
     const isOld = this.#cluster.knobs.storeFiles !== true || target === undefined || target.number % 4 === 3;
     if (isOld || !this.#reaches(to)) return source.asRows();
-    const tellHeld = (_: RunningServer, answer: (held: HeldFiles) => void): void => {
+    const tellHeld = (_: RunningServer, answer: (held: PeerStoreInventory) => void): void => {
       if (target.process !== undefined) answer(target.process.peers.inbox.held);
     };
-    this.#ask<HeldFiles>(target, questionTimeoutMs, tellHeld, (held) => {
+    this.#ask<PeerStoreInventory>(target, questionTimeoutMs, tellHeld, (held) => {
       if (this.#stopped || !this.#process.alive) return;
       if (held === undefined || held.isBusy) return this.#later(() => this.#report(to, false));
       const { disk } = this.#process.machine;
@@ -185,7 +185,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
         ({ message, files }) =>
           this.#deliver(message, {
             kind: 'files',
-            write: (body) => writeStore(body, { message, files, held, thread }),
+            write: (body) => writeStoreTransferBody(body, { message, files, held, thread }),
             close: () => files.release(),
           }),
         () => this.#report(to, false),
@@ -204,7 +204,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     loop.reportSnapshot(to, ok);
   }
 
-  #deliver(message: Message, what: { kind: 'rows' | 'files'; write: (to: UploadBody) => Promise<void>; close: () => void }): void {
+  #deliver(message: Message, what: { kind: 'rows' | 'files'; write: (to: UploadBodyWriter) => Promise<void>; close: () => void }): void {
     const process = this.#process;
     const cluster = this.#cluster;
     const target = cluster.machineOf(message.to);
@@ -234,7 +234,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const abort = (): void => upload?.abort();
     process.onDeath.add(abort);
     const pieces: Uint8Array[] = [];
-    const body: UploadBody = {
+    const body: UploadBodyWriter = {
       get isOver() {
         return over;
       },
@@ -256,7 +256,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       (error: unknown) => {
         if (!process.alive) return;
         // As the peer room does: raft hears that it failed, and tries again.
-        const isExpected = error instanceof SnapshotExpiredError || error instanceof StoreClosedError || error instanceof CorruptError;
+        const isExpected = error instanceof SnapshotExpiredError || error instanceof StoreClosedError || error instanceof StoreCorruptError;
         if (isExpected || (what.kind === 'files' && error instanceof DiskError)) finish(false);
         else process.machine.ended(process, error);
       },
@@ -264,22 +264,22 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   /** What arrives of a store; lasts as long as the process. */
-  get inbox(): StoreInbox {
+  get inbox(): StoreTransferInbox {
     const { machine, clock } = this.#process;
     const disk = this.#cluster.bug?.disk?.(machine.disk, machine) ?? machine.disk;
-    return (this.#inbox ??= new StoreInbox({
+    return (this.#inbox ??= new StoreTransferInbox({
       disk,
       clock,
       dir: snapDir,
       databasePath: (index) => `${snapDir}/${hex16(index)}.snap.db`,
-      buildIndex: (dir) => completeIndex(dir, { disk, clock, log: silentLog }),
+      buildIndex: (dir) => ensureReceivedStoreIndex(dir, { disk, clock, log: silentLog }),
     }));
   }
 
   takeStore(from: Process, answer: (ok: boolean) => void): FakeRequest {
     const process = this.#process;
     const request = new FakeRequest();
-    receiveStore(request, this.inbox, {
+    receiveStoreFiles(request, this.inbox, {
       begins: () => undefined,
       arrived: () => undefined,
       done: (refusal, message) => {
@@ -337,7 +337,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       const there = this.#cluster.machineOf(id)?.process;
       if (there?.alive !== true || there.server === undefined || there.machine.pausedUntil > world.now) continue;
       if (network.isCut(machine.number, there.number) || network.isCut(there.number, machine.number)) continue;
-      if (there.server.member.cluster.isRemovedForGood(own)) return machine.ended(process, new MemberRemoved('a peer closes its stream'));
+      if (there.server.member.cluster.isDurablyRemoved(own)) return machine.ended(process, new MemberRemovedError('a peer closes its stream'));
     }
   }
 
@@ -417,14 +417,14 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
-    this.#eachPeer<PeerVersion>((s, answer) => answer({ server: serverVersion, cluster: s.member.cluster.version ?? 'not_decided' }), done);
+    this.#eachPeer<PeerVersion>((s, answer) => answer({ server: etcdServerVersion, cluster: s.member.cluster.version ?? 'not_decided' }), done);
   }
 
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void, members?: readonly PeerAddress[]): void {
-    this.#eachPeer<PeerHash>(
+  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void, members?: readonly PeerAddress[]): void {
+    this.#eachPeer<PeerKvHash>(
       (s, answer) => {
         s.member.kv.hashByRev(Math.max(rev, 0), (error, result) =>
-          answer(error !== undefined || result === undefined ? undefined : peerHashOf(result, s.member.kv.currentRev)),
+          answer(error !== undefined || result === undefined ? undefined : toPeerKvHash(result, s.member.kv.currentRev)),
         );
       },
       done,
@@ -441,7 +441,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
           try {
             answer({ copy: (s.member.backend as LogBackend).rowCopy(revision) });
           } catch (error) {
-            if (!(error instanceof CorruptError)) throw error;
+            if (!(error instanceof StoreCorruptError)) throw error;
             s.member.kv.damaged(error);
             answer({ copy: undefined });
           }
@@ -486,8 +486,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     );
   }
 
-  promoteMember(leader: MemberId, id: MemberId, done: MemberDone): void {
-    this.#ask<Parameters<MemberDone>>(
+  promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
+    this.#ask<Parameters<MemberChangeCallback>>(
       this.#cluster.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => s.member.promoteMember(id, (...result) => answer(result)),
@@ -519,7 +519,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   version(urls: readonly string[], timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string } | undefined> {
-    return this.#first(urls, timeoutMs, ({ member }) => ({ server: serverVersion, cluster: member.cluster.version ?? 'not_decided' }));
+    return this.#first(urls, timeoutMs, ({ member }) => ({ server: etcdServerVersion, cluster: member.cluster.version ?? 'not_decided' }));
   }
 
   async downgradeEnabled(): Promise<boolean> {

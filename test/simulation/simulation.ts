@@ -9,7 +9,7 @@ import { LeaseClient, LeaseRule } from './leases.ts';
 import { WatchClient } from './watchers.ts';
 import { World } from './world.ts';
 import type { Backend } from '../../src/store/backend.ts';
-import { bareRevision, peerHashOf } from '../../src/server/consensus/peer-transport.ts';
+import { emptyKeyspaceCompactRev, toPeerKvHash } from '../../src/server/consensus/peer-transport.ts';
 
 export interface RunResult {
   readonly seed: number;
@@ -153,8 +153,8 @@ function compareNowAndThen(cluster: Cluster): void {
           world.mix(result.hash);
           first ??= { bare: result.bare, name };
           if (first.bare !== result.bare) world.fail(`at revision ${rev}, one of ${name} and ${first.name} sees keys, the other none`);
-          const { compactRevision } = peerHashOf(result, 0);
-          if (compactRevision === bareRevision) return;
+          const { compactRevision } = toPeerKvHash(result, 0);
+          if (compactRevision === emptyKeyspaceCompactRev) return;
           const other = seen.get(compactRevision);
           if (other === undefined) seen.set(compactRevision, { hash: result.hash, name });
           else if (other.hash !== result.hash)

@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { serverVersion } from '../../src/base/version.ts';
+import { etcdServerVersion } from '../../src/base/version.ts';
 import { connect, rpc } from '../../src/client/index.ts';
 import { freePorts, httpGet, oneMember, program, scratch } from '../support/member.ts';
 import { until } from '../support/wait.mjs';
@@ -97,7 +97,7 @@ it('lowers the version of cluster and store for a downgrade, and raises it when 
   const member = await oneMember();
   const client = connect({ endpoints: [member.endpoint] });
   const version = async (): Promise<unknown> => JSON.parse((await httpGet(`${member.url}/version`)).body);
-  const of = (v: string): object => ({ etcdserver: serverVersion, etcdcluster: v, storage: v });
+  const of = (v: string): object => ({ etcdserver: etcdServerVersion, etcdcluster: v, storage: v });
   try {
     await until('the version', async () => JSON.stringify(await version()) === JSON.stringify(of('3.7.0')), 60_000);
     await client.call(rpc.Maintenance.downgrade, { action: 1, version: '3.6.7' });
@@ -207,7 +207,7 @@ describe('a member', () => {
       expect(ready.body).toContain(`[+]${check} ok\n`);
     expect((await httpGet(`http://${member.endpoint}/readyz/nope`)).status).toBe(404);
     expect(JSON.parse((await httpGet(`http://${member.endpoint}/version`)).body)).toEqual({
-      etcdserver: serverVersion,
+      etcdserver: etcdServerVersion,
       etcdcluster: '3.7.0',
       storage: '3.7.0',
     });

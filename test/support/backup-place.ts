@@ -3,7 +3,7 @@
  * in the middle of a change when a process is killed.
  */
 import { BackupError } from '../../src/commands/backup/backup-error.ts';
-import { partEnd, type Place, type Stored } from '../../src/commands/backup/place.ts';
+import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from '../../src/commands/backup/place.ts';
 import { fileOf } from './bytes-file.ts';
 
 export class Killed extends Error {}
@@ -13,7 +13,7 @@ interface Kept {
   readonly changedMs: number;
 }
 
-export class MemoryPlace implements Place {
+export class MemoryPlace implements BackupStorage {
   readonly name: string;
   readonly files = new Map<string, Kept>();
   readonly #now: () => number;
@@ -51,12 +51,12 @@ export class MemoryPlace implements Place {
     this.files.set(name, { bytes, changedMs: this.#now() });
   }
 
-  async list(): Promise<Stored[]> {
+  async list(): Promise<StorageFileInfo[]> {
     answers(this);
     return [...this.files].map(([name, f]) => ({ name, bytes: f.bytes.length, changedMs: f.changedMs }));
   }
 
-  async stat(name: string): Promise<Stored | undefined> {
+  async stat(name: string): Promise<StorageFileInfo | undefined> {
     answers(this);
     const f = this.files.get(name);
     return f === undefined ? undefined : { name, bytes: f.bytes.length, changedMs: f.changedMs };
@@ -82,9 +82,9 @@ export class MemoryPlace implements Place {
     this.files.delete(name);
   }
 
-  async stage(name: string): ReturnType<Place['stage']> {
+  async stage(name: string): ReturnType<BackupStorage['stage']> {
     let content = Buffer.alloc(0);
-    this.put(name + partEnd, content);
+    this.put(name + partialFileSuffix, content);
     const file = {
       ...fileOf(content, name),
       size: () => content.length,
@@ -96,16 +96,16 @@ export class MemoryPlace implements Place {
       file,
       keep: async () => {
         this.put(name, content);
-        this.files.delete(name + partEnd);
+        this.files.delete(name + partialFileSuffix);
       },
       abandon: async () => {
-        await this.remove(name + partEnd);
+        await this.remove(name + partialFileSuffix);
         await this.remove(name);
       },
     };
   }
 
-  async open(name: string): ReturnType<Place['open']> {
+  async open(name: string): ReturnType<BackupStorage['open']> {
     const f = this.files.get(name);
     if (f === undefined) throw new BackupError(`${name} is not there`);
     return fileOf(f.bytes, name);

@@ -6,12 +6,12 @@ import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
 import { RealDisk } from '../../src/host/real-disk.ts';
 import { BackupError } from '../../src/commands/backup/backup-error.ts';
 import * as backups from '../../src/commands/backup/backups.ts';
-import type { Entry } from '../../src/commands/backup/catalogue.ts';
+import type { Manifest } from '../../src/commands/backup/catalogue.ts';
 import { record, type RecorderSession } from '../../src/commands/backup/continuous/recorder.ts';
 import type { RecorderState } from '../../src/commands/backup/continuous/recorder-state.ts';
-import type { BaseOptions } from '../../src/commands/backup/make.ts';
-import { markSeconds } from '../../src/commands/backup/proof.ts';
-import { rpcFailure } from '../../src/commands/cli/rpc-failure.ts';
+import type { ChainBaseOptions } from '../../src/commands/backup/make.ts';
+import { markerLeaseTtlSeconds } from '../../src/commands/backup/proof.ts';
+import { rpcErrorToCommandError } from '../../src/commands/cli/rpc-failure.ts';
 import { CommandError, ExitCode } from '../../src/commands/process/exit.ts';
 import type { MemoryPlace } from './backup-place.ts';
 import { FakeClock } from './fake-clock.ts';
@@ -25,7 +25,7 @@ export interface ModelRecorderOptions {
   readonly cluster: { readonly id: string; readonly store: ModelStore };
   readonly wallMs: number;
   /** @returns undefined if the backup failed */
-  makeBase(chain: BaseOptions): Promise<Entry | undefined>;
+  makeBase(chain: ChainBaseOptions): Promise<Manifest | undefined>;
   /** Called before the watch delivers a revision. */
   delivered(revision: number): void;
   /** Called when the recorder has written a file. */
@@ -59,7 +59,7 @@ export class ModelRecorder {
     const clock = (this.#clock = new FakeClock({ wallOffsetMs: options.wallMs }));
     const session = this.#session();
     const tell = (error: unknown): void =>
-      options.log(error instanceof CommandError || error instanceof RpcError ? error.message : backups.placeErrorText(error));
+      options.log(error instanceof CommandError || error instanceof RpcError ? error.message : backups.describeStorageError(error));
     record(
       {
         clock,
@@ -136,7 +136,7 @@ export class ModelRecorder {
     return this.#result === true && this.#storedUntilMs >= 0;
   }
 
-  async #makeBase(chain: BaseOptions): Promise<Entry> {
+  async #makeBase(chain: ChainBaseOptions): Promise<Manifest> {
     this.#isMakingBase = true;
     const made = await this.#options.makeBase(chain).catch((error: unknown) => void (this.#failure = error));
     this.#isMakingBase = false;
@@ -162,7 +162,7 @@ export class ModelRecorder {
       place: this.#storage(),
       disk: new RealDisk(),
       timeoutMs: 5000,
-      explain: (error) => (error instanceof RpcError ? rpcFailure(error) : error),
+      explain: (error) => (error instanceof RpcError ? rpcErrorToCommandError(error) : error),
     };
   }
 
@@ -190,7 +190,7 @@ export class ModelRecorder {
     if (method === Maintenance.status) return { header, raftAppliedIndex: store.index };
     if (method === Auth.authStatus) return { enabled: true, authRevision: 1 };
     if (method === Lease.leaseLeases) return { leases: [keyLease, ...store.leases].map((one) => ({ ID: one })) };
-    if (method === Lease.leaseTimeToLive) return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markSeconds : 0 };
+    if (method === Lease.leaseTimeToLive) return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markerLeaseTtlSeconds : 0 };
     if (method !== KV.range) throw new TypeError('the model lacks a method');
     if (revision > 0 && revision < store.compacted) throw new RpcError(errors.compacted);
     return { header };

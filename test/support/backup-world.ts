@@ -4,22 +4,22 @@
  * place, the place keeps that backup, or one of a later state of the same history, forever. The real
  * recorder writes the changes, and each restore is started as a real member and written to.
  */
-import { entryOf, partOf, type Entry } from '../../src/commands/backup/catalogue.ts';
+import { manifestFileName, parseBackupFileName, type Manifest } from '../../src/commands/backup/catalogue.ts';
 import * as backups from '../../src/commands/backup/backups.ts';
-import type { BackupFile } from '../../src/commands/backup/difference/backup-file.ts';
-import { Difference, differenceHead } from '../../src/commands/backup/difference/difference.ts';
-import { KeptRows } from '../../src/commands/backup/difference/kept-rows.ts';
-import { linesIn, piecesBehind } from '../../src/commands/backup/continuous/line.ts';
-import { compactStore } from '../../src/commands/backup/compacted-store.ts';
-import { ChangesBroken, changesFrom } from '../../src/commands/backup/continuous/moment.ts';
-import { PastStore } from '../../src/commands/backup/continuous/past.ts';
-import { parsePieceName } from '../../src/commands/backup/continuous/piece.ts';
-import { Scratch } from '../../src/commands/backup/continuous/scratch.ts';
-import type { BaseOptions } from '../../src/commands/backup/make.ts';
+import type { DecryptedBackup } from '../../src/commands/backup/difference/backup-file.ts';
+import { DifferentialBackup, encodeDifferentialHeader } from '../../src/commands/backup/difference/difference.ts';
+import { RetainedRowSet } from '../../src/commands/backup/difference/kept-rows.ts';
+import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../src/commands/backup/continuous/line.ts';
+import { compactStoreContent } from '../../src/commands/backup/compacted-store.ts';
+import { BrokenChainError, readChangesToTarget } from '../../src/commands/backup/continuous/moment.ts';
+import { ReplayedStore } from '../../src/commands/backup/continuous/past.ts';
+import { parseSegmentName } from '../../src/commands/backup/continuous/piece.ts';
+import { SegmentScratchFile } from '../../src/commands/backup/continuous/scratch.ts';
+import type { ChainBaseOptions } from '../../src/commands/backup/make.ts';
 import { planRestore, RestoreGraph, type RestorePlan } from '../../src/commands/backup/restore-planner.ts';
 import { RealDisk } from '../../src/host/real-disk.ts';
-import { prune } from '../../src/commands/backup/prune.ts';
-import type { Tracer } from '../../src/commands/backup/trace.ts';
+import { pruneBackups } from '../../src/commands/backup/prune.ts';
+import type { Fingerprinter } from '../../src/commands/backup/trace.ts';
 import { CommandError } from '../../src/commands/process/exit.ts';
 import type { DiskFile } from '../../src/base/disk.ts';
 import { Killed, MemoryPlace } from './backup-place.ts';
@@ -65,7 +65,7 @@ const hasLasting = ({ store }: State): boolean => {
 /** Reproduces former bugs, to check that the model finds them. */
 export interface Faults {
   /** The functions with the bug. */
-  readonly functions?: Partial<Pick<typeof backups, 'lineNeeds' | 'notKept' | 'readCatalogue' | 'removable'>>;
+  readonly functions?: Partial<Pick<typeof backups, 'planChainRetention' | 'expiredBackups' | 'readBackupCatalog' | 'filterRemovableBackups'>>;
   /** Whether a run may remove the backup that it has just made. */
   readonly madeMayGo?: boolean;
   /** Whether restores are left out, since the bug shows without them. */
@@ -229,21 +229,21 @@ export class BackupWorld {
     return { state, after: Number(after) };
   }
 
-  readonly #look = async (file: BackupFile, tracer: Tracer): Promise<{ readonly revision: number }> => {
+  readonly #look = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
     const { state, after } = this.#read(file.difference?.snapshot ?? file);
     state.store.show(tracer, file.difference === undefined ? after : 0);
     return { revision: state.store.rows.at(-1)?.main ?? 0 };
   };
 
   /** @throws Lost when old backups cannot be removed because of an unrelated one */
-  async #clear(place: MemoryPlace, rules: readonly string[], clusterId: string, made?: Entry): Promise<void> {
+  async #clear(place: MemoryPlace, rules: readonly string[], clusterId: string, made?: Manifest): Promise<void> {
     const tell = (line: string): void => {
       if (line.startsWith('removed')) this.counts.removed++;
     };
     try {
-      await prune(this.#backups, place, backups.parseKeep(rules), { clusterId, tell, ...(made === undefined ? {} : { made }) });
+      await pruneBackups(this.#backups, place, backups.parseRetentionRules(rules), { clusterId, tell, ...(made === undefined ? {} : { made }) });
     } catch (error) {
-      throw error instanceof Killed ? error : new Lost(`${place.name} cannot be cleared: ${backups.placeErrorText(error)}`);
+      throw error instanceof Killed ? error : new Lost(`${place.name} cannot be cleared: ${backups.describeStorageError(error)}`);
     }
   }
 
@@ -258,7 +258,7 @@ export class BackupWorld {
       delivered: (revision) =>
         delivered.set(revision, { branch: cluster.branch, store: Object.assign(cluster.store.copy(), { revision }) }),
       written: (name) => {
-        const state = delivered.get(parsePieceName(name)?.to ?? 0);
+        const state = delivered.get(parseSegmentName(name)?.to ?? 0);
         if (state === undefined) return;
         this.log.push(`${place.name}: ${name}`);
         this.counts.segments++;
@@ -293,7 +293,7 @@ export class BackupWorld {
   async #restore(place: MemoryPlace, { id: clusterId }: Cluster): Promise<void> {
     if (this.#faults.skipsRestores === true) return;
     const files = await place.list();
-    const graph = new RestoreGraph((await backups.readCatalogue(place, files)).entries, files);
+    const graph = new RestoreGraph((await backups.readBackupCatalog(place, files)).entries, files);
     const own = graph.entries.filter((e) => e.clusterId === clusterId);
     if (own.length === 0) return;
     const path = graph.pathFrom(this.#one(own));
@@ -308,20 +308,20 @@ export class BackupWorld {
       return;
     }
     const { base } = plan;
-    const keys = await backups.KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
-    const scratch = new Scratch(new RealDisk());
+    const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+    const scratch = new SegmentScratchFile(new RealDisk());
     try {
       const options = { place, files, keys, scratch };
-      const changes = await changesFrom(base, { ...options, moment }).catch((error: unknown) => {
-        if (!(error instanceof ChangesBroken)) throw error;
-        return changesFrom(base, { ...options, moment: { revision: error.reached } });
+      const changes = await readChangesToTarget(base, { ...options, moment }).catch((error: unknown) => {
+        if (!(error instanceof BrokenChainError)) throw error;
+        return readChangesToTarget(base, { ...options, moment: { revision: error.reached } });
       });
       this.log.push(`${place.name}: restore ${base.name} to revision ${changes.revision}`);
       const { store } = this.#states[numberIn(place.files.get(base.name)?.bytes ?? new Uint8Array())] as State;
       const isReplay = changes.revision > store.revision;
-      const last = piecesBehind(linesIn(files).get(base.line ?? '') ?? [], store.revision).find(({ to }) => to >= changes.revision);
+      const last = contiguousSegmentsAfter(groupSegmentsByChain(files).get(base.line ?? '') ?? [], store.revision).find(({ to }) => to >= changes.revision);
       const expected = (isReplay ? (this.#endOf.get(last?.name ?? '') as State).store : store).keysAt(changes.revision);
-      const found = await startAndWrite(compactStore(new PastStore(store.content(), changes), changes.compacted));
+      const found = await startAndWrite(compactStoreContent(new ReplayedStore(store.content(), changes), changes.compacted));
       if (found.revision !== changes.revision || found.keys.join() !== expected.join())
         throw new Lost(`revision ${changes.revision} was restored as ${found.revision} with ${found.keys.join()}, not ${expected.join()}`);
       this.counts.restores++;
@@ -333,11 +333,11 @@ export class BackupWorld {
 
   /** The last states to which changes lead from whole backups. */
   #endsIn(place: MemoryPlace): State[] {
-    const lines = linesIn([...place.files].map(([name]) => ({ name, bytes: 0, changedMs: 0 })));
+    const lines = groupSegmentsByChain([...place.files].map(([name]) => ({ name, bytes: 0, changedMs: 0 })));
     return [...place.files].flatMap(([name, { bytes }]) => {
       const pieces = lines.get(this.#lineOf.get(name) ?? '');
       if (pieces === undefined || !isRestorable(place, bytes)) return [];
-      const last = piecesBehind(pieces, this.#states[numberIn(bytes)]?.store.revision ?? 0).at(-1);
+      const last = contiguousSegmentsAfter(pieces, this.#states[numberIn(bytes)]?.store.revision ?? 0).at(-1);
       return last === undefined ? [] : [this.#endOf.get(last.name) as State];
     });
   }
@@ -349,9 +349,9 @@ export class BackupWorld {
   async #run(
     place: MemoryPlace,
     cluster: Cluster,
-    line?: BaseOptions,
+    line?: ChainBaseOptions,
     everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs]),
-  ): Promise<Entry | undefined> {
+  ): Promise<Manifest | undefined> {
     // A member that lags behind gives no backup from which the changes lead on.
     const state = line === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
     const number = this.#states.push(state) - 1;
@@ -359,7 +359,7 @@ export class BackupWorld {
     const rules = this.#below(4) === 0 ? [] : this.#one(ruleSets);
     const timeMs = this.#nowMs + this.#one(this.#clocksMs);
     this.#faults.clear?.(place, this.#nowMs);
-    let made: Entry | undefined;
+    let made: Manifest | undefined;
     let how = 'made';
     // Sometimes another process prunes the place at the same moment, and relies on this backup.
     if (this.#below(12) === 0) place.listed = () => this.#clear(place, this.#one(ruleSets), '');
@@ -374,7 +374,7 @@ export class BackupWorld {
           wholeEveryMs: everyMs,
           take: async (write, _restart, mark, wholeOf) => {
             const since = await wholeOf(cluster.id);
-            if (since !== undefined) write(differenceHead(since, 0, new KeptRows()));
+            if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
             // Whole ones are larger.
             write(Buffer.from(`state ${number} after ${since?.revision ?? 0}\n`.padStart(since === undefined ? wholeBytes : 0), 'latin1'));
             const unmarked = this.#below(10) === 0;
@@ -393,12 +393,12 @@ export class BackupWorld {
       for (const lease of marksServed) cluster.store.revoke(lease);
       if (rules.length > 0) await this.#clear(place, rules, cluster.id, this.#faults.madeMayGo === true ? undefined : entry);
       this.counts.runs++;
-      if (!place.files.has(entry.name) || !place.files.has(entryOf(partOf(entry.name)?.stem ?? '')))
+      if (!place.files.has(entry.name) || !place.files.has(manifestFileName(parseBackupFileName(entry.name)?.stem ?? '')))
         throw new Lost(`${entry.name} was made, and is gone`);
     } catch (error) {
       if (error instanceof Lost) throw error;
-      if (error instanceof backups.NotContinued) return this.#run(place, cluster, line, 0);
-      how = error instanceof Killed || error instanceof CommandError ? error.message : backups.placeErrorText(error);
+      if (error instanceof backups.BaseMismatch) return this.#run(place, cluster, line, 0);
+      how = error instanceof Killed || error instanceof CommandError ? error.message : backups.describeStorageError(error);
     }
     place.changesLeft = Infinity;
     this.log.push(
@@ -410,7 +410,7 @@ export class BackupWorld {
   }
 
   /** A difference is of use only if the store has everything that the whole backup had. */
-  #checkContinued(place: MemoryPlace, state: State, { name, since = '' }: Entry): void {
+  #checkContinued(place: MemoryPlace, state: State, { name, since = '' }: Manifest): void {
     const whole = place.files.get(since);
     if (whole === undefined) throw new Lost(`${name} needs ${since}, which is gone`);
     const before = this.#states[numberIn(whole.bytes)] as State;
@@ -473,13 +473,13 @@ export class BackupWorld {
 
   /** Checks that each intact backup is listed, whatever other files there are. */
   async #find(place: MemoryPlace): Promise<void> {
-    const entries = await this.#backups.readCatalogue(place).then(
+    const entries = await this.#backups.readBackupCatalog(place).then(
       (catalogue) => catalogue.entries,
       (error: unknown) => {
-        throw new Lost(`${place.name} cannot be listed: ${backups.placeErrorText(error)}`);
+        throw new Lost(`${place.name} cannot be listed: ${backups.describeStorageError(error)}`);
       },
     );
-    for (const { name } of entries) await backups.namedEntry(place, name);
+    for (const { name } of entries) await backups.readManifestByName(place, name);
     const sound = [...place.files].filter(
       ([name, { bytes }]) =>
         name.endsWith('.json') &&
@@ -491,11 +491,11 @@ export class BackupWorld {
   }
 
   async #relist(place: MemoryPlace): Promise<void> {
-    const keys = await backups.KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
-    for (const name of (await backups.withoutEntry(place, await place.list())).sort())
+    const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+    for (const name of (await backups.findBackupsWithoutManifest(place, await place.list())).sort())
       await backups
-        .relist(place, name, { keys, clusterId: '', check: this.#look })
-        .catch((error: unknown) => backups.placeErrorText(error));
+        .rebuildManifest(place, name, { keys, clusterId: '', check: this.#look })
+        .catch((error: unknown) => backups.describeStorageError(error));
     this.log.push(`${place.name}: listed again`);
   }
 
@@ -524,7 +524,7 @@ const numberIn = (bytes: Uint8Array): number => Number(stateShape.exec(Buffer.fr
 /** Whether a backup is there, and the whole one that it may need. */
 function isRestorable({ files }: MemoryPlace, bytes: Uint8Array | undefined): boolean {
   if (bytes === undefined) return false;
-  const { since } = Difference.in(fileOf(bytes, '')) ?? {};
+  const { since } = DifferentialBackup.in(fileOf(bytes, '')) ?? {};
   return since === undefined || files.has(since.name);
 }
 

@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import tty from 'node:tty';
 import type { Client } from '../../src/client/client.ts';
-import { Invocation } from '../../src/commands/cli/invocation.ts';
+import { CommandInvocation } from '../../src/commands/cli/invocation.ts';
 import { runProgram } from '../../src/commands/control.ts';
 import { startMember, type EmbeddedMember, type StartMemberOptions } from '../../src/server/embed.ts';
 import { stdin } from '../../src/commands/process/output.ts';
@@ -130,9 +130,9 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
   const wereTerminals = streams.map((s) => s.isTTY);
   for (const stream of streams) stream.isTTY = options.terminal === true;
   const clients = new Set<Client>();
-  const connect = Invocation.prototype.client;
-  const restoreConnecting = replace(Invocation.prototype, {
-    async client(this: Invocation) {
+  const connect = CommandInvocation.prototype.client;
+  const restoreConnecting = replace(CommandInvocation.prototype, {
+    async client(this: CommandInvocation) {
       const client = await connect.call(this);
       clients.add(client);
       return client;

@@ -8,8 +8,8 @@ import { silentLog } from '../../src/base/log.ts';
 import { KeyValue } from '../../src/api/gen/mvccpb.ts';
 import { RealClock } from '../../src/host/real-clock.ts';
 import { RealDisk } from '../../src/host/real-disk.ts';
-import { openStore } from '../../src/server/offline/store.ts';
-import type { Tool } from '../../src/server/offline/tool.ts';
+import { openReadOnlyStore } from '../../src/server/offline/store.ts';
+import type { OfflineToolContext } from '../../src/server/offline/tool.ts';
 import { bucketNames } from '../../src/store/backend.ts';
 import { buildBackend } from '../../src/store/revlog/build-backend.ts';
 import { defaultBackendOptions } from '../../src/store/revlog/log-backend.ts';
@@ -20,10 +20,10 @@ import { defaultBackendOptions } from '../../src/store/revlog/log-backend.ts';
  */
 export async function corruptStore(dataDir: string, key: string, value: string): Promise<number> {
   const [disk, clock] = [new RealDisk(), new RealClock()];
-  const tool: Tool = { disk, clock, log: silentLog, storageLog: silentLog, lockTimeoutMs: 5000 };
+  const tool: OfflineToolContext = { disk, clock, log: silentLog, storageLog: silentLog, lockTimeoutMs: 5000 };
   const dir = `${dataDir}/member/snap/db`;
   const built = `${dataDir}/member/snap/db-corrupt`;
-  const store = await openStore(tool, dir);
+  const store = await openReadOnlyStore(tool, dir);
   let changed = 0;
   try {
     const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir: built });

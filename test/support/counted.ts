@@ -2,7 +2,7 @@
  * A clock and a disk that know which of their timers, files, locks and threads are still in use.
  */
 import type { Clock, Timer } from '../../src/base/clock.ts';
-import type { DiskFile, DiskLock, DiskThread, OpenOptions } from '../../src/base/disk.ts';
+import type { DiskFile, DiskLock, DiskThread, FileOpenOptions } from '../../src/base/disk.ts';
 import { RealClock } from '../../src/host/real-clock.ts';
 import { FaultyDisk } from './faulty-disk.ts';
 
@@ -56,7 +56,7 @@ export class CountedDisk extends FaultyDisk {
   /** Open files and held locks by their path, and threads by their name. */
   readonly held = new Map<object, string>();
 
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     const file = super.open(path, options);
     return this.#hold(file, path, 'close');
   }

@@ -3,19 +3,19 @@
  */
 import type { Member, StatusResponse } from '../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Maintenance, type MethodDef } from '../../src/api/gen/methods.ts';
-import type { Init } from '../../src/api/proto-io.ts';
+import type { MessageInit } from '../../src/api/proto-io.ts';
 import { errors } from '../../src/api/status.ts';
 import { RealClock } from '../../src/host/real-clock.ts';
-import { HandlerTable } from '../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../src/wire/call.ts';
 import { defaultWireLimits } from '../../src/wire/limits.ts';
-import { Listener, type ListenerOptions } from '../../src/wire/listener.ts';
+import { ClientListener, type ClientListenerOptions } from '../../src/wire/listener.ts';
 import { GrpcServer } from '../../src/wire/server-call.ts';
 import { nobody } from './nobody.ts';
 
 export interface FakeMember {
   readonly name?: string;
-  readonly status?: Init<StatusResponse>;
-  readonly member?: Init<Member>;
+  readonly status?: MessageInit<StatusResponse>;
+  readonly member?: MessageInit<Member>;
   readonly clusterId?: bigint;
   readonly hash?: number;
   /** Its metrics; a function is asked for each reading. */
@@ -26,21 +26,21 @@ export interface FakeMember {
   readonly clockAheadMs?: number;
   /** Whether it refuses plain HTTP requests. */
   readonly grpcOnly?: boolean;
-  readonly tls?: ListenerOptions['tls'];
+  readonly tls?: ClientListenerOptions['tls'];
 }
 
 export class FakeCluster {
   readonly endpoints: readonly string[];
-  readonly #listeners: readonly Listener[];
+  readonly #listeners: readonly ClientListener[];
 
-  private constructor(listeners: readonly Listener[], endpoints: readonly string[]) {
+  private constructor(listeners: readonly ClientListener[], endpoints: readonly string[]) {
     this.#listeners = listeners;
     this.endpoints = endpoints;
   }
 
   static async start(fakes: readonly FakeMember[]): Promise<FakeCluster> {
-    const members: Init<Member>[] = [];
-    const listeners = fakes.map((fake, i) => new Listener(listening(fake, BigInt(i + 1), members)));
+    const members: MessageInit<Member>[] = [];
+    const listeners = fakes.map((fake, i) => new ClientListener(listening(fake, BigInt(i + 1), members)));
     for (const listener of listeners) await listener.listen({ host: '127.0.0.1', port: 0 });
     const endpoints = listeners.map((l, i) => `${fakes[i]?.tls === undefined ? 'http' : 'https'}://127.0.0.1:${l.port}`);
     fakes.forEach(({ name, member }, i) =>
@@ -60,9 +60,9 @@ export class FakeCluster {
   }
 }
 
-function listening(fake: FakeMember, memberId: bigint, members: readonly Init<Member>[]): ListenerOptions {
-  const table = new HandlerTable();
-  const answer = <Req, Res>(method: MethodDef<Req, Res>, response: () => Init<Res>): void =>
+function listening(fake: FakeMember, memberId: bigint, members: readonly MessageInit<Member>[]): ClientListenerOptions {
+  const table = new GrpcHandlerTable();
+  const answer = <Req, Res>(method: MethodDef<Req, Res>, response: () => MessageInit<Res>): void =>
     table.addUnary(method, (call) => call.replyEncoded([method.response.encode(response())]));
   const header = { clusterId: fake.clusterId ?? 7n, memberId, revision: 1000 };
   const size = { dbSize: 20_000, dbSizeInUse: 20_000, dbSizeQuota: 2 ** 31 };

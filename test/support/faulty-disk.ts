@@ -1,7 +1,7 @@
 /**
  * A disk in memory whose operations fail when a test wants it. A failed operation changes nothing.
  */
-import { DiskError, type DiskFile, type DiskStat, type OpenOptions } from '../../src/base/disk.ts';
+import { DiskError, type DiskFile, type DiskStat, type FileOpenOptions } from '../../src/base/disk.ts';
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
 
 export type FaultyOp = 'open' | 'list' | 'stat' | 'read' | 'write' | 'truncate' | 'sync' | 'rename' | 'unlink' | 'syncDir';
@@ -13,7 +13,7 @@ export class FaultyDisk extends MemoryDisk {
    */
   fault: (op: FaultyOp, path: string, from: number, to: number) => string | undefined = () => undefined;
 
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     this.#check('open', path);
     const file = super.open(path, options);
     const check = (op: FaultyOp, from = 0, bytes = 0): void => this.#check(op, path, from, from + bytes);

@@ -1,15 +1,15 @@
 /**
- * A minimal store that a `Tracer` can read like a snapshot: rows by revision, compactions, and the
+ * A minimal store that a `Fingerprinter` can read like a snapshot: rows by revision, compactions, and the
  * position in the raft log.
  */
-import { revisionKey } from '../../src/store/bbolt/revision-key.ts';
+import { encodeRevisionKey } from '../../src/store/bbolt/revision-key.ts';
 import { AlarmMember } from '../../src/api/gen/etcdserverpb.ts';
 import { Lease } from '../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../src/api/gen/mvccpb.ts';
-import type { BucketName, Row } from '../../src/store/backend.ts';
+import type { BucketName, RevisionRow } from '../../src/store/backend.ts';
 import type { StoreContent } from '../../src/store/bbolt/bolt-store.ts';
-import { markSeconds } from '../../src/commands/backup/proof.ts';
-import type { Tracer } from '../../src/commands/backup/trace.ts';
+import { markerLeaseTtlSeconds } from '../../src/commands/backup/proof.ts';
+import type { Fingerprinter } from '../../src/commands/backup/trace.ts';
 
 interface StoredRow {
   readonly main: number;
@@ -114,17 +114,17 @@ export class ModelStore {
   }
 
   /** @param after  leaves out all rows up to this revision */
-  show(tracer: Tracer, after = 0): void {
+  show(tracer: Fingerprinter, after = 0): void {
     for (const memberID of this.alarms) tracer.addEntry('alarm', AlarmMember.encode({ memberID, alarm: 2 }), Buffer.alloc(0));
     for (const lease of this.leases) tracer.addEntry('lease', u64(lease), Buffer.alloc(0));
     for (const id of this.members) tracer.addEntry('members', Buffer.from(id), Buffer.from('{}'));
     tracer.addEntry('meta', Buffer.from('consistent_index'), u64(this.index));
-    if (this.compacted > 0) tracer.addEntry('meta', Buffer.from('finishedCompactRev'), revisionKey(this.compacted, 0));
+    if (this.compacted > 0) tracer.addEntry('meta', Buffer.from('finishedCompactRev'), encodeRevisionKey(this.compacted, 0));
     tracer.addEntry('meta', Buffer.from('term'), u64(this.term));
     for (const row of this.rowsAfter(after)) tracer.addRow(row);
   }
 
-  rowsAfter(after: number): (Row & { readonly lease: bigint })[] {
+  rowsAfter(after: number): (RevisionRow & { readonly lease: bigint })[] {
     return this.rows
       .filter(({ main }) => main > after)
       .map(({ main, key, tombstone, created, version, value, leased }) => {
@@ -147,8 +147,8 @@ export class ModelStore {
     const leases = [keyLease, ...this.leases].sort((a, b) => Number(a - b));
     const compactions = this.compacted === 0 ? [] : ['finishedCompactRev', 'scheduledCompactRev'];
     const buckets: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {
-      lease: leases.map((ID) => [u64(ID), Lease.encode({ ID, TTL: ID === keyLease ? 3600 : markSeconds })]),
-      meta: compactions.map((name) => [Buffer.from(name), revisionKey(this.compacted, 0)]),
+      lease: leases.map((ID) => [u64(ID), Lease.encode({ ID, TTL: ID === keyLease ? 3600 : markerLeaseTtlSeconds })]),
+      meta: compactions.map((name) => [Buffer.from(name), encodeRevisionKey(this.compacted, 0)]),
     };
     const rows = (): ReturnType<StoreContent['rows']> => {
       const left = this.rowsAfter(0).values();

@@ -1,13 +1,13 @@
 import { silentLog } from '../../src/base/log.ts';
 import { Client } from '../../src/client/client.ts';
-import { writeSnapshot } from '../../src/commands/backup/continuous/snapshot-of.ts';
+import { writeStoreAsSnapshot } from '../../src/commands/backup/continuous/snapshot-of.ts';
 import { RealClock } from '../../src/host/real-clock.ts';
 import { restoreSnapshot } from '../../src/server/offline/restore.ts';
-import { embeddedConfig } from '../../src/server/start/embedded.ts';
+import { buildEmbeddedConfig } from '../../src/server/start/embedded.ts';
 import type { StoreContent } from '../../src/store/bbolt/bolt-store.ts';
-import { ClusterMember } from '../../src/testing/cluster-member.ts';
-import { LeaseClock } from '../../src/testing/lease-clock.ts';
-import { MemberChannel } from '../../src/testing/member-channel.ts';
+import { TestClusterMember } from '../../src/testing/cluster-member.ts';
+import { TestLeaseClock } from '../../src/testing/lease-clock.ts';
+import { TestMemberChannel } from '../../src/testing/member-channel.ts';
 import { until } from './wait.mjs';
 
 const peerUrl = 'http://127.0.0.1:2380';
@@ -19,11 +19,11 @@ const peerUrl = 'http://127.0.0.1:2380';
 export async function startAndWrite(content: StoreContent): Promise<{ readonly revision: number; readonly keys: string[] }> {
   const clock = new RealClock();
   const flags = { 'initial-cluster': `m=${peerUrl}`, 'initial-advertise-peer-urls': peerUrl };
-  const config = { ...embeddedConfig({ name: 'm', url: 'http://127.0.0.1:0', flags }), listenPeerUrls: [] };
-  const member = new ClusterMember({ config, listen: false, clock, leaseClock: new LeaseClock(), members: [] });
+  const config = { ...buildEmbeddedConfig({ name: 'm', url: 'http://127.0.0.1:0', flags }), listenPeerUrls: [] };
+  const member = new TestClusterMember({ config, listen: false, clock, leaseClock: new TestLeaseClock(), members: [] });
   const { disk } = member;
   const file = disk.open('snapshot.db', { write: true, create: true });
-  await writeSnapshot(content, clock, (bytes) => file.write(bytes, file.size()));
+  await writeStoreAsSnapshot(content, clock, (bytes) => file.write(bytes, file.size()));
   file.close();
   const cluster = { initialCluster: flags['initial-cluster'], initialAdvertisePeerUrls: peerUrl, initialClusterToken: 'restored' };
   await restoreSnapshot(
@@ -43,7 +43,7 @@ export async function startAndWrite(content: StoreContent): Promise<{ readonly r
   const client = new Client({
     endpoints: ['m'],
     connect: () =>
-      new MemberChannel(
+      new TestMemberChannel(
         'm',
         clock,
         () => member.server,

@@ -1,12 +1,12 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 
 const empty = new Uint8Array(0);
 
 export interface UserAddOptions {
   noPassword: boolean;
 }
-export const UserAddOptions: Codec<UserAddOptions> = /* @__PURE__ */ codec<UserAddOptions>({
+export const UserAddOptions: ProtoCodec<UserAddOptions> = /* @__PURE__ */ createProtoCodec<UserAddOptions>({
   typeName: 'authpb.UserAddOptions',
   create() {
     return { noPassword: false };
@@ -41,7 +41,7 @@ export interface User {
   roles: string[];
   options: UserAddOptions | undefined;
 }
-export const User: Codec<User> = /* @__PURE__ */ codec<User>({
+export const User: ProtoCodec<User> = /* @__PURE__ */ createProtoCodec<User>({
   typeName: 'authpb.User',
   create() {
     return { name: empty, password: empty, roles: [], options: undefined };
@@ -99,7 +99,7 @@ export interface Permission {
   key: Uint8Array;
   rangeEnd: Uint8Array;
 }
-export const Permission: Codec<Permission> = /* @__PURE__ */ codec<Permission>({
+export const Permission: ProtoCodec<Permission> = /* @__PURE__ */ createProtoCodec<Permission>({
   typeName: 'authpb.Permission',
   create() {
     return { permType: 0, key: empty, rangeEnd: empty };
@@ -149,7 +149,7 @@ export interface Role {
   name: Uint8Array;
   keyPermission: Permission[];
 }
-export const Role: Codec<Role> = /* @__PURE__ */ codec<Role>({
+export const Role: ProtoCodec<Role> = /* @__PURE__ */ createProtoCodec<Role>({
   typeName: 'authpb.Role',
   create() {
     return { name: empty, keyPermission: [] };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { Event, KeyValue } from './mvccpb.ts';
 import { Permission, UserAddOptions } from './authpb.ts';
 import { ClusterMemberAttrSetRequest, ClusterVersionSetRequest, DowngradeInfoSetRequest } from './membershippb.ts';
@@ -10,7 +10,7 @@ export interface Metadata {
   NodeID: bigint;
   ClusterID: bigint;
 }
-export const Metadata: Codec<Metadata> = /* @__PURE__ */ codec<Metadata>({
+export const Metadata: ProtoCodec<Metadata> = /* @__PURE__ */ createProtoCodec<Metadata>({
   typeName: 'etcdserverpb.Metadata',
   create() {
     return { NodeID: 0n, ClusterID: 0n };
@@ -47,7 +47,7 @@ export interface RequestHeader {
   username: string;
   authRevision: number;
 }
-export const RequestHeader: Codec<RequestHeader> = /* @__PURE__ */ codec<RequestHeader>({
+export const RequestHeader: ProtoCodec<RequestHeader> = /* @__PURE__ */ createProtoCodec<RequestHeader>({
   typeName: 'etcdserverpb.RequestHeader',
   create() {
     return { ID: 0n, username: '', authRevision: 0 };
@@ -124,7 +124,7 @@ export interface InternalRaftRequest {
   downgradeInfoSet: DowngradeInfoSetRequest | undefined;
   downgradeVersionTest: DowngradeVersionTestRequest | undefined;
 }
-export const InternalRaftRequest: Codec<InternalRaftRequest> = /* @__PURE__ */ codec<InternalRaftRequest>({
+export const InternalRaftRequest: ProtoCodec<InternalRaftRequest> = /* @__PURE__ */ createProtoCodec<InternalRaftRequest>({
   typeName: 'etcdserverpb.InternalRaftRequest',
   create() {
     return {
@@ -466,7 +466,7 @@ export const InternalRaftRequest: Codec<InternalRaftRequest> = /* @__PURE__ */ c
 });
 
 export interface EmptyResponse {}
-export const EmptyResponse: Codec<EmptyResponse> = /* @__PURE__ */ codec<EmptyResponse>({
+export const EmptyResponse: ProtoCodec<EmptyResponse> = /* @__PURE__ */ createProtoCodec<EmptyResponse>({
   typeName: 'etcdserverpb.EmptyResponse',
   create() {
     return {};
@@ -495,48 +495,49 @@ export interface InternalAuthenticateRequest {
   password: string;
   simpleToken: string;
 }
-export const InternalAuthenticateRequest: Codec<InternalAuthenticateRequest> = /* @__PURE__ */ codec<InternalAuthenticateRequest>({
-  typeName: 'etcdserverpb.InternalAuthenticateRequest',
-  create() {
-    return { name: '', password: '', simpleToken: '' };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-    if (m.password !== undefined && m.password.length !== 0) {
-      w.varint32(18);
-      w.string(m.password);
-    }
-    if (m.simpleToken !== undefined && m.simpleToken.length !== 0) {
-      w.varint32(26);
-      w.string(m.simpleToken);
-    }
-  },
-  read(r, end) {
-    const m = InternalAuthenticateRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        case 18:
-          m.password = r.string();
-          break;
-        case 26:
-          m.simpleToken = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const InternalAuthenticateRequest: ProtoCodec<InternalAuthenticateRequest> =
+  /* @__PURE__ */ createProtoCodec<InternalAuthenticateRequest>({
+    typeName: 'etcdserverpb.InternalAuthenticateRequest',
+    create() {
+      return { name: '', password: '', simpleToken: '' };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.password !== undefined && m.password.length !== 0) {
+        w.varint32(18);
+        w.string(m.password);
+      }
+      if (m.simpleToken !== undefined && m.simpleToken.length !== 0) {
+        w.varint32(26);
+        w.string(m.simpleToken);
+      }
+    },
+    read(r, end) {
+      const m = InternalAuthenticateRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          case 18:
+            m.password = r.string();
+            break;
+          case 26:
+            m.simpleToken = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface ResponseHeader {
   clusterId: bigint;
@@ -544,7 +545,7 @@ export interface ResponseHeader {
   revision: number;
   raftTerm: number;
 }
-export const ResponseHeader: Codec<ResponseHeader> = /* @__PURE__ */ codec<ResponseHeader>({
+export const ResponseHeader: ProtoCodec<ResponseHeader> = /* @__PURE__ */ createProtoCodec<ResponseHeader>({
   typeName: 'etcdserverpb.ResponseHeader',
   create() {
     return { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
@@ -609,7 +610,7 @@ export interface RangeRequest {
   minCreateRevision: number;
   maxCreateRevision: number;
 }
-export const RangeRequest: Codec<RangeRequest> = /* @__PURE__ */ codec<RangeRequest>({
+export const RangeRequest: ProtoCodec<RangeRequest> = /* @__PURE__ */ createProtoCodec<RangeRequest>({
   typeName: 'etcdserverpb.RangeRequest',
   create() {
     return {
@@ -748,7 +749,7 @@ export interface RangeResponse {
   more: boolean;
   count: number;
 }
-export const RangeResponse: Codec<RangeResponse> = /* @__PURE__ */ codec<RangeResponse>({
+export const RangeResponse: ProtoCodec<RangeResponse> = /* @__PURE__ */ createProtoCodec<RangeResponse>({
   typeName: 'etcdserverpb.RangeResponse',
   create() {
     return { header: undefined, kvs: [], more: false, count: 0 };
@@ -811,7 +812,7 @@ export interface PutRequest {
   ignoreValue: boolean;
   ignoreLease: boolean;
 }
-export const PutRequest: Codec<PutRequest> = /* @__PURE__ */ codec<PutRequest>({
+export const PutRequest: ProtoCodec<PutRequest> = /* @__PURE__ */ createProtoCodec<PutRequest>({
   typeName: 'etcdserverpb.PutRequest',
   create() {
     return { key: empty, value: empty, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -879,7 +880,7 @@ export interface PutResponse {
   header: ResponseHeader | undefined;
   prevKv: KeyValue | undefined;
 }
-export const PutResponse: Codec<PutResponse> = /* @__PURE__ */ codec<PutResponse>({
+export const PutResponse: ProtoCodec<PutResponse> = /* @__PURE__ */ createProtoCodec<PutResponse>({
   typeName: 'etcdserverpb.PutResponse',
   create() {
     return { header: undefined, prevKv: undefined };
@@ -924,7 +925,7 @@ export interface DeleteRangeRequest {
   rangeEnd: Uint8Array;
   prevKv: boolean;
 }
-export const DeleteRangeRequest: Codec<DeleteRangeRequest> = /* @__PURE__ */ codec<DeleteRangeRequest>({
+export const DeleteRangeRequest: ProtoCodec<DeleteRangeRequest> = /* @__PURE__ */ createProtoCodec<DeleteRangeRequest>({
   typeName: 'etcdserverpb.DeleteRangeRequest',
   create() {
     return { key: empty, rangeEnd: empty, prevKv: false };
@@ -972,7 +973,7 @@ export interface DeleteRangeResponse {
   deleted: number;
   prevKvs: KeyValue[];
 }
-export const DeleteRangeResponse: Codec<DeleteRangeResponse> = /* @__PURE__ */ codec<DeleteRangeResponse>({
+export const DeleteRangeResponse: ProtoCodec<DeleteRangeResponse> = /* @__PURE__ */ createProtoCodec<DeleteRangeResponse>({
   typeName: 'etcdserverpb.DeleteRangeResponse',
   create() {
     return { header: undefined, deleted: 0, prevKvs: [] };
@@ -1026,7 +1027,7 @@ export interface RequestOp {
   requestDeleteRange: DeleteRangeRequest | undefined;
   requestTxn: TxnRequest | undefined;
 }
-export const RequestOp: Codec<RequestOp> = /* @__PURE__ */ codec<RequestOp>({
+export const RequestOp: ProtoCodec<RequestOp> = /* @__PURE__ */ createProtoCodec<RequestOp>({
   typeName: 'etcdserverpb.RequestOp',
   create() {
     return { requestRange: undefined, requestPut: undefined, requestDeleteRange: undefined, requestTxn: undefined };
@@ -1102,7 +1103,7 @@ export interface ResponseOp {
   responseDeleteRange: DeleteRangeResponse | undefined;
   responseTxn: TxnResponse | undefined;
 }
-export const ResponseOp: Codec<ResponseOp> = /* @__PURE__ */ codec<ResponseOp>({
+export const ResponseOp: ProtoCodec<ResponseOp> = /* @__PURE__ */ createProtoCodec<ResponseOp>({
   typeName: 'etcdserverpb.ResponseOp',
   create() {
     return { responseRange: undefined, responsePut: undefined, responseDeleteRange: undefined, responseTxn: undefined };
@@ -1183,7 +1184,7 @@ export interface Compare {
   lease: bigint | undefined;
   rangeEnd: Uint8Array;
 }
-export const Compare: Codec<Compare> = /* @__PURE__ */ codec<Compare>({
+export const Compare: ProtoCodec<Compare> = /* @__PURE__ */ createProtoCodec<Compare>({
   typeName: 'etcdserverpb.Compare',
   create() {
     return {
@@ -1309,7 +1310,7 @@ export interface TxnRequest {
   success: RequestOp[];
   failure: RequestOp[];
 }
-export const TxnRequest: Codec<TxnRequest> = /* @__PURE__ */ codec<TxnRequest>({
+export const TxnRequest: ProtoCodec<TxnRequest> = /* @__PURE__ */ createProtoCodec<TxnRequest>({
   typeName: 'etcdserverpb.TxnRequest',
   create() {
     return { compare: [], success: [], failure: [] };
@@ -1366,7 +1367,7 @@ export interface TxnResponse {
   succeeded: boolean;
   responses: ResponseOp[];
 }
-export const TxnResponse: Codec<TxnResponse> = /* @__PURE__ */ codec<TxnResponse>({
+export const TxnResponse: ProtoCodec<TxnResponse> = /* @__PURE__ */ createProtoCodec<TxnResponse>({
   typeName: 'etcdserverpb.TxnResponse',
   create() {
     return { header: undefined, succeeded: false, responses: [] };
@@ -1418,7 +1419,7 @@ export interface CompactionRequest {
   revision: number;
   physical: boolean;
 }
-export const CompactionRequest: Codec<CompactionRequest> = /* @__PURE__ */ codec<CompactionRequest>({
+export const CompactionRequest: ProtoCodec<CompactionRequest> = /* @__PURE__ */ createProtoCodec<CompactionRequest>({
   typeName: 'etcdserverpb.CompactionRequest',
   create() {
     return { revision: 0, physical: false };
@@ -1457,7 +1458,7 @@ export const CompactionRequest: Codec<CompactionRequest> = /* @__PURE__ */ codec
 export interface CompactionResponse {
   header: ResponseHeader | undefined;
 }
-export const CompactionResponse: Codec<CompactionResponse> = /* @__PURE__ */ codec<CompactionResponse>({
+export const CompactionResponse: ProtoCodec<CompactionResponse> = /* @__PURE__ */ createProtoCodec<CompactionResponse>({
   typeName: 'etcdserverpb.CompactionResponse',
   create() {
     return { header: undefined };
@@ -1489,7 +1490,7 @@ export const CompactionResponse: Codec<CompactionResponse> = /* @__PURE__ */ cod
 });
 
 export interface HashRequest {}
-export const HashRequest: Codec<HashRequest> = /* @__PURE__ */ codec<HashRequest>({
+export const HashRequest: ProtoCodec<HashRequest> = /* @__PURE__ */ createProtoCodec<HashRequest>({
   typeName: 'etcdserverpb.HashRequest',
   create() {
     return {};
@@ -1516,7 +1517,7 @@ export const HashRequest: Codec<HashRequest> = /* @__PURE__ */ codec<HashRequest
 export interface HashKVRequest {
   revision: number;
 }
-export const HashKVRequest: Codec<HashKVRequest> = /* @__PURE__ */ codec<HashKVRequest>({
+export const HashKVRequest: ProtoCodec<HashKVRequest> = /* @__PURE__ */ createProtoCodec<HashKVRequest>({
   typeName: 'etcdserverpb.HashKVRequest',
   create() {
     return { revision: 0 };
@@ -1551,7 +1552,7 @@ export interface HashKVResponse {
   compactRevision: number;
   hashRevision: number;
 }
-export const HashKVResponse: Codec<HashKVResponse> = /* @__PURE__ */ codec<HashKVResponse>({
+export const HashKVResponse: ProtoCodec<HashKVResponse> = /* @__PURE__ */ createProtoCodec<HashKVResponse>({
   typeName: 'etcdserverpb.HashKVResponse',
   create() {
     return { header: undefined, hash: 0, compactRevision: 0, hashRevision: 0 };
@@ -1607,7 +1608,7 @@ export interface HashResponse {
   header: ResponseHeader | undefined;
   hash: number;
 }
-export const HashResponse: Codec<HashResponse> = /* @__PURE__ */ codec<HashResponse>({
+export const HashResponse: ProtoCodec<HashResponse> = /* @__PURE__ */ createProtoCodec<HashResponse>({
   typeName: 'etcdserverpb.HashResponse',
   create() {
     return { header: undefined, hash: 0 };
@@ -1646,7 +1647,7 @@ export const HashResponse: Codec<HashResponse> = /* @__PURE__ */ codec<HashRespo
 });
 
 export interface SnapshotRequest {}
-export const SnapshotRequest: Codec<SnapshotRequest> = /* @__PURE__ */ codec<SnapshotRequest>({
+export const SnapshotRequest: ProtoCodec<SnapshotRequest> = /* @__PURE__ */ createProtoCodec<SnapshotRequest>({
   typeName: 'etcdserverpb.SnapshotRequest',
   create() {
     return {};
@@ -1676,7 +1677,7 @@ export interface SnapshotResponse {
   blob: Uint8Array;
   version: string;
 }
-export const SnapshotResponse: Codec<SnapshotResponse> = /* @__PURE__ */ codec<SnapshotResponse>({
+export const SnapshotResponse: ProtoCodec<SnapshotResponse> = /* @__PURE__ */ createProtoCodec<SnapshotResponse>({
   typeName: 'etcdserverpb.SnapshotResponse',
   create() {
     return { header: undefined, remainingBytes: 0, blob: empty, version: '' };
@@ -1733,7 +1734,7 @@ export interface WatchRequest {
   cancelRequest: WatchCancelRequest | undefined;
   progressRequest: WatchProgressRequest | undefined;
 }
-export const WatchRequest: Codec<WatchRequest> = /* @__PURE__ */ codec<WatchRequest>({
+export const WatchRequest: ProtoCodec<WatchRequest> = /* @__PURE__ */ createProtoCodec<WatchRequest>({
   typeName: 'etcdserverpb.WatchRequest',
   create() {
     return { createRequest: undefined, cancelRequest: undefined, progressRequest: undefined };
@@ -1798,7 +1799,7 @@ export interface WatchCreateRequest {
   watchId: number;
   fragment: boolean;
 }
-export const WatchCreateRequest: Codec<WatchCreateRequest> = /* @__PURE__ */ codec<WatchCreateRequest>({
+export const WatchCreateRequest: ProtoCodec<WatchCreateRequest> = /* @__PURE__ */ createProtoCodec<WatchCreateRequest>({
   typeName: 'etcdserverpb.WatchCreateRequest',
   create() {
     return {
@@ -1898,7 +1899,7 @@ export type WatchCreateRequest_FilterType = number;
 export interface WatchCancelRequest {
   watchId: number;
 }
-export const WatchCancelRequest: Codec<WatchCancelRequest> = /* @__PURE__ */ codec<WatchCancelRequest>({
+export const WatchCancelRequest: ProtoCodec<WatchCancelRequest> = /* @__PURE__ */ createProtoCodec<WatchCancelRequest>({
   typeName: 'etcdserverpb.WatchCancelRequest',
   create() {
     return { watchId: 0 };
@@ -1928,7 +1929,7 @@ export const WatchCancelRequest: Codec<WatchCancelRequest> = /* @__PURE__ */ cod
 });
 
 export interface WatchProgressRequest {}
-export const WatchProgressRequest: Codec<WatchProgressRequest> = /* @__PURE__ */ codec<WatchProgressRequest>({
+export const WatchProgressRequest: ProtoCodec<WatchProgressRequest> = /* @__PURE__ */ createProtoCodec<WatchProgressRequest>({
   typeName: 'etcdserverpb.WatchProgressRequest',
   create() {
     return {};
@@ -1962,7 +1963,7 @@ export interface WatchResponse {
   fragment: boolean;
   events: Event[];
 }
-export const WatchResponse: Codec<WatchResponse> = /* @__PURE__ */ codec<WatchResponse>({
+export const WatchResponse: ProtoCodec<WatchResponse> = /* @__PURE__ */ createProtoCodec<WatchResponse>({
   typeName: 'etcdserverpb.WatchResponse',
   create() {
     return {
@@ -2058,7 +2059,7 @@ export interface LeaseGrantRequest {
   TTL: number;
   ID: bigint;
 }
-export const LeaseGrantRequest: Codec<LeaseGrantRequest> = /* @__PURE__ */ codec<LeaseGrantRequest>({
+export const LeaseGrantRequest: ProtoCodec<LeaseGrantRequest> = /* @__PURE__ */ createProtoCodec<LeaseGrantRequest>({
   typeName: 'etcdserverpb.LeaseGrantRequest',
   create() {
     return { TTL: 0, ID: 0n };
@@ -2100,7 +2101,7 @@ export interface LeaseGrantResponse {
   TTL: number;
   error: string;
 }
-export const LeaseGrantResponse: Codec<LeaseGrantResponse> = /* @__PURE__ */ codec<LeaseGrantResponse>({
+export const LeaseGrantResponse: ProtoCodec<LeaseGrantResponse> = /* @__PURE__ */ createProtoCodec<LeaseGrantResponse>({
   typeName: 'etcdserverpb.LeaseGrantResponse',
   create() {
     return { header: undefined, ID: 0n, TTL: 0, error: '' };
@@ -2155,7 +2156,7 @@ export const LeaseGrantResponse: Codec<LeaseGrantResponse> = /* @__PURE__ */ cod
 export interface LeaseRevokeRequest {
   ID: bigint;
 }
-export const LeaseRevokeRequest: Codec<LeaseRevokeRequest> = /* @__PURE__ */ codec<LeaseRevokeRequest>({
+export const LeaseRevokeRequest: ProtoCodec<LeaseRevokeRequest> = /* @__PURE__ */ createProtoCodec<LeaseRevokeRequest>({
   typeName: 'etcdserverpb.LeaseRevokeRequest',
   create() {
     return { ID: 0n };
@@ -2187,7 +2188,7 @@ export const LeaseRevokeRequest: Codec<LeaseRevokeRequest> = /* @__PURE__ */ cod
 export interface LeaseRevokeResponse {
   header: ResponseHeader | undefined;
 }
-export const LeaseRevokeResponse: Codec<LeaseRevokeResponse> = /* @__PURE__ */ codec<LeaseRevokeResponse>({
+export const LeaseRevokeResponse: ProtoCodec<LeaseRevokeResponse> = /* @__PURE__ */ createProtoCodec<LeaseRevokeResponse>({
   typeName: 'etcdserverpb.LeaseRevokeResponse',
   create() {
     return { header: undefined };
@@ -2222,7 +2223,7 @@ export interface LeaseCheckpoint {
   ID: bigint;
   remainingTTL: number;
 }
-export const LeaseCheckpoint: Codec<LeaseCheckpoint> = /* @__PURE__ */ codec<LeaseCheckpoint>({
+export const LeaseCheckpoint: ProtoCodec<LeaseCheckpoint> = /* @__PURE__ */ createProtoCodec<LeaseCheckpoint>({
   typeName: 'etcdserverpb.LeaseCheckpoint',
   create() {
     return { ID: 0n, remainingTTL: 0 };
@@ -2261,7 +2262,7 @@ export const LeaseCheckpoint: Codec<LeaseCheckpoint> = /* @__PURE__ */ codec<Lea
 export interface LeaseCheckpointRequest {
   checkpoints: LeaseCheckpoint[];
 }
-export const LeaseCheckpointRequest: Codec<LeaseCheckpointRequest> = /* @__PURE__ */ codec<LeaseCheckpointRequest>({
+export const LeaseCheckpointRequest: ProtoCodec<LeaseCheckpointRequest> = /* @__PURE__ */ createProtoCodec<LeaseCheckpointRequest>({
   typeName: 'etcdserverpb.LeaseCheckpointRequest',
   create() {
     return { checkpoints: [] };
@@ -2296,7 +2297,7 @@ export const LeaseCheckpointRequest: Codec<LeaseCheckpointRequest> = /* @__PURE_
 export interface LeaseCheckpointResponse {
   header: ResponseHeader | undefined;
 }
-export const LeaseCheckpointResponse: Codec<LeaseCheckpointResponse> = /* @__PURE__ */ codec<LeaseCheckpointResponse>({
+export const LeaseCheckpointResponse: ProtoCodec<LeaseCheckpointResponse> = /* @__PURE__ */ createProtoCodec<LeaseCheckpointResponse>({
   typeName: 'etcdserverpb.LeaseCheckpointResponse',
   create() {
     return { header: undefined };
@@ -2330,7 +2331,7 @@ export const LeaseCheckpointResponse: Codec<LeaseCheckpointResponse> = /* @__PUR
 export interface LeaseKeepAliveRequest {
   ID: bigint;
 }
-export const LeaseKeepAliveRequest: Codec<LeaseKeepAliveRequest> = /* @__PURE__ */ codec<LeaseKeepAliveRequest>({
+export const LeaseKeepAliveRequest: ProtoCodec<LeaseKeepAliveRequest> = /* @__PURE__ */ createProtoCodec<LeaseKeepAliveRequest>({
   typeName: 'etcdserverpb.LeaseKeepAliveRequest',
   create() {
     return { ID: 0n };
@@ -2364,7 +2365,7 @@ export interface LeaseKeepAliveResponse {
   ID: bigint;
   TTL: number;
 }
-export const LeaseKeepAliveResponse: Codec<LeaseKeepAliveResponse> = /* @__PURE__ */ codec<LeaseKeepAliveResponse>({
+export const LeaseKeepAliveResponse: ProtoCodec<LeaseKeepAliveResponse> = /* @__PURE__ */ createProtoCodec<LeaseKeepAliveResponse>({
   typeName: 'etcdserverpb.LeaseKeepAliveResponse',
   create() {
     return { header: undefined, ID: 0n, TTL: 0 };
@@ -2413,7 +2414,7 @@ export interface LeaseTimeToLiveRequest {
   ID: bigint;
   keys: boolean;
 }
-export const LeaseTimeToLiveRequest: Codec<LeaseTimeToLiveRequest> = /* @__PURE__ */ codec<LeaseTimeToLiveRequest>({
+export const LeaseTimeToLiveRequest: ProtoCodec<LeaseTimeToLiveRequest> = /* @__PURE__ */ createProtoCodec<LeaseTimeToLiveRequest>({
   typeName: 'etcdserverpb.LeaseTimeToLiveRequest',
   create() {
     return { ID: 0n, keys: false };
@@ -2456,7 +2457,7 @@ export interface LeaseTimeToLiveResponse {
   grantedTTL: number;
   keys: Uint8Array[];
 }
-export const LeaseTimeToLiveResponse: Codec<LeaseTimeToLiveResponse> = /* @__PURE__ */ codec<LeaseTimeToLiveResponse>({
+export const LeaseTimeToLiveResponse: ProtoCodec<LeaseTimeToLiveResponse> = /* @__PURE__ */ createProtoCodec<LeaseTimeToLiveResponse>({
   typeName: 'etcdserverpb.LeaseTimeToLiveResponse',
   create() {
     return { header: undefined, ID: 0n, TTL: 0, grantedTTL: 0, keys: [] };
@@ -2517,7 +2518,7 @@ export const LeaseTimeToLiveResponse: Codec<LeaseTimeToLiveResponse> = /* @__PUR
 });
 
 export interface LeaseLeasesRequest {}
-export const LeaseLeasesRequest: Codec<LeaseLeasesRequest> = /* @__PURE__ */ codec<LeaseLeasesRequest>({
+export const LeaseLeasesRequest: ProtoCodec<LeaseLeasesRequest> = /* @__PURE__ */ createProtoCodec<LeaseLeasesRequest>({
   typeName: 'etcdserverpb.LeaseLeasesRequest',
   create() {
     return {};
@@ -2544,7 +2545,7 @@ export const LeaseLeasesRequest: Codec<LeaseLeasesRequest> = /* @__PURE__ */ cod
 export interface LeaseStatus {
   ID: bigint;
 }
-export const LeaseStatus: Codec<LeaseStatus> = /* @__PURE__ */ codec<LeaseStatus>({
+export const LeaseStatus: ProtoCodec<LeaseStatus> = /* @__PURE__ */ createProtoCodec<LeaseStatus>({
   typeName: 'etcdserverpb.LeaseStatus',
   create() {
     return { ID: 0n };
@@ -2577,7 +2578,7 @@ export interface LeaseLeasesResponse {
   header: ResponseHeader | undefined;
   leases: LeaseStatus[];
 }
-export const LeaseLeasesResponse: Codec<LeaseLeasesResponse> = /* @__PURE__ */ codec<LeaseLeasesResponse>({
+export const LeaseLeasesResponse: ProtoCodec<LeaseLeasesResponse> = /* @__PURE__ */ createProtoCodec<LeaseLeasesResponse>({
   typeName: 'etcdserverpb.LeaseLeasesResponse',
   create() {
     return { header: undefined, leases: [] };
@@ -2625,7 +2626,7 @@ export interface Member {
   clientURLs: string[];
   isLearner: boolean;
 }
-export const Member: Codec<Member> = /* @__PURE__ */ codec<Member>({
+export const Member: ProtoCodec<Member> = /* @__PURE__ */ createProtoCodec<Member>({
   typeName: 'etcdserverpb.Member',
   create() {
     return { ID: 0n, name: '', peerURLs: [], clientURLs: [], isLearner: false };
@@ -2688,7 +2689,7 @@ export interface MemberAddRequest {
   peerURLs: string[];
   isLearner: boolean;
 }
-export const MemberAddRequest: Codec<MemberAddRequest> = /* @__PURE__ */ codec<MemberAddRequest>({
+export const MemberAddRequest: ProtoCodec<MemberAddRequest> = /* @__PURE__ */ createProtoCodec<MemberAddRequest>({
   typeName: 'etcdserverpb.MemberAddRequest',
   create() {
     return { peerURLs: [], isLearner: false };
@@ -2730,7 +2731,7 @@ export interface MemberAddResponse {
   member: Member | undefined;
   members: Member[];
 }
-export const MemberAddResponse: Codec<MemberAddResponse> = /* @__PURE__ */ codec<MemberAddResponse>({
+export const MemberAddResponse: ProtoCodec<MemberAddResponse> = /* @__PURE__ */ createProtoCodec<MemberAddResponse>({
   typeName: 'etcdserverpb.MemberAddResponse',
   create() {
     return { header: undefined, member: undefined, members: [] };
@@ -2783,7 +2784,7 @@ export const MemberAddResponse: Codec<MemberAddResponse> = /* @__PURE__ */ codec
 export interface MemberRemoveRequest {
   ID: bigint;
 }
-export const MemberRemoveRequest: Codec<MemberRemoveRequest> = /* @__PURE__ */ codec<MemberRemoveRequest>({
+export const MemberRemoveRequest: ProtoCodec<MemberRemoveRequest> = /* @__PURE__ */ createProtoCodec<MemberRemoveRequest>({
   typeName: 'etcdserverpb.MemberRemoveRequest',
   create() {
     return { ID: 0n };
@@ -2816,7 +2817,7 @@ export interface MemberRemoveResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberRemoveResponse: Codec<MemberRemoveResponse> = /* @__PURE__ */ codec<MemberRemoveResponse>({
+export const MemberRemoveResponse: ProtoCodec<MemberRemoveResponse> = /* @__PURE__ */ createProtoCodec<MemberRemoveResponse>({
   typeName: 'etcdserverpb.MemberRemoveResponse',
   create() {
     return { header: undefined, members: [] };
@@ -2861,7 +2862,7 @@ export interface MemberUpdateRequest {
   ID: bigint;
   peerURLs: string[];
 }
-export const MemberUpdateRequest: Codec<MemberUpdateRequest> = /* @__PURE__ */ codec<MemberUpdateRequest>({
+export const MemberUpdateRequest: ProtoCodec<MemberUpdateRequest> = /* @__PURE__ */ createProtoCodec<MemberUpdateRequest>({
   typeName: 'etcdserverpb.MemberUpdateRequest',
   create() {
     return { ID: 0n, peerURLs: [] };
@@ -2902,7 +2903,7 @@ export interface MemberUpdateResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberUpdateResponse: Codec<MemberUpdateResponse> = /* @__PURE__ */ codec<MemberUpdateResponse>({
+export const MemberUpdateResponse: ProtoCodec<MemberUpdateResponse> = /* @__PURE__ */ createProtoCodec<MemberUpdateResponse>({
   typeName: 'etcdserverpb.MemberUpdateResponse',
   create() {
     return { header: undefined, members: [] };
@@ -2946,7 +2947,7 @@ export const MemberUpdateResponse: Codec<MemberUpdateResponse> = /* @__PURE__ */
 export interface MemberListRequest {
   linearizable: boolean;
 }
-export const MemberListRequest: Codec<MemberListRequest> = /* @__PURE__ */ codec<MemberListRequest>({
+export const MemberListRequest: ProtoCodec<MemberListRequest> = /* @__PURE__ */ createProtoCodec<MemberListRequest>({
   typeName: 'etcdserverpb.MemberListRequest',
   create() {
     return { linearizable: false };
@@ -2979,7 +2980,7 @@ export interface MemberListResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberListResponse: Codec<MemberListResponse> = /* @__PURE__ */ codec<MemberListResponse>({
+export const MemberListResponse: ProtoCodec<MemberListResponse> = /* @__PURE__ */ createProtoCodec<MemberListResponse>({
   typeName: 'etcdserverpb.MemberListResponse',
   create() {
     return { header: undefined, members: [] };
@@ -3023,7 +3024,7 @@ export const MemberListResponse: Codec<MemberListResponse> = /* @__PURE__ */ cod
 export interface MemberPromoteRequest {
   ID: bigint;
 }
-export const MemberPromoteRequest: Codec<MemberPromoteRequest> = /* @__PURE__ */ codec<MemberPromoteRequest>({
+export const MemberPromoteRequest: ProtoCodec<MemberPromoteRequest> = /* @__PURE__ */ createProtoCodec<MemberPromoteRequest>({
   typeName: 'etcdserverpb.MemberPromoteRequest',
   create() {
     return { ID: 0n };
@@ -3056,7 +3057,7 @@ export interface MemberPromoteResponse {
   header: ResponseHeader | undefined;
   members: Member[];
 }
-export const MemberPromoteResponse: Codec<MemberPromoteResponse> = /* @__PURE__ */ codec<MemberPromoteResponse>({
+export const MemberPromoteResponse: ProtoCodec<MemberPromoteResponse> = /* @__PURE__ */ createProtoCodec<MemberPromoteResponse>({
   typeName: 'etcdserverpb.MemberPromoteResponse',
   create() {
     return { header: undefined, members: [] };
@@ -3098,7 +3099,7 @@ export const MemberPromoteResponse: Codec<MemberPromoteResponse> = /* @__PURE__ 
 });
 
 export interface DefragmentRequest {}
-export const DefragmentRequest: Codec<DefragmentRequest> = /* @__PURE__ */ codec<DefragmentRequest>({
+export const DefragmentRequest: ProtoCodec<DefragmentRequest> = /* @__PURE__ */ createProtoCodec<DefragmentRequest>({
   typeName: 'etcdserverpb.DefragmentRequest',
   create() {
     return {};
@@ -3125,7 +3126,7 @@ export const DefragmentRequest: Codec<DefragmentRequest> = /* @__PURE__ */ codec
 export interface DefragmentResponse {
   header: ResponseHeader | undefined;
 }
-export const DefragmentResponse: Codec<DefragmentResponse> = /* @__PURE__ */ codec<DefragmentResponse>({
+export const DefragmentResponse: ProtoCodec<DefragmentResponse> = /* @__PURE__ */ createProtoCodec<DefragmentResponse>({
   typeName: 'etcdserverpb.DefragmentResponse',
   create() {
     return { header: undefined };
@@ -3159,7 +3160,7 @@ export const DefragmentResponse: Codec<DefragmentResponse> = /* @__PURE__ */ cod
 export interface MoveLeaderRequest {
   targetID: bigint;
 }
-export const MoveLeaderRequest: Codec<MoveLeaderRequest> = /* @__PURE__ */ codec<MoveLeaderRequest>({
+export const MoveLeaderRequest: ProtoCodec<MoveLeaderRequest> = /* @__PURE__ */ createProtoCodec<MoveLeaderRequest>({
   typeName: 'etcdserverpb.MoveLeaderRequest',
   create() {
     return { targetID: 0n };
@@ -3191,7 +3192,7 @@ export const MoveLeaderRequest: Codec<MoveLeaderRequest> = /* @__PURE__ */ codec
 export interface MoveLeaderResponse {
   header: ResponseHeader | undefined;
 }
-export const MoveLeaderResponse: Codec<MoveLeaderResponse> = /* @__PURE__ */ codec<MoveLeaderResponse>({
+export const MoveLeaderResponse: ProtoCodec<MoveLeaderResponse> = /* @__PURE__ */ createProtoCodec<MoveLeaderResponse>({
   typeName: 'etcdserverpb.MoveLeaderResponse',
   create() {
     return { header: undefined };
@@ -3230,7 +3231,7 @@ export interface AlarmRequest {
   memberID: bigint;
   alarm: AlarmType;
 }
-export const AlarmRequest: Codec<AlarmRequest> = /* @__PURE__ */ codec<AlarmRequest>({
+export const AlarmRequest: ProtoCodec<AlarmRequest> = /* @__PURE__ */ createProtoCodec<AlarmRequest>({
   typeName: 'etcdserverpb.AlarmRequest',
   create() {
     return { action: 0, memberID: 0n, alarm: 0 };
@@ -3280,7 +3281,7 @@ export interface AlarmMember {
   memberID: bigint;
   alarm: AlarmType;
 }
-export const AlarmMember: Codec<AlarmMember> = /* @__PURE__ */ codec<AlarmMember>({
+export const AlarmMember: ProtoCodec<AlarmMember> = /* @__PURE__ */ createProtoCodec<AlarmMember>({
   typeName: 'etcdserverpb.AlarmMember',
   create() {
     return { memberID: 0n, alarm: 0 };
@@ -3320,7 +3321,7 @@ export interface AlarmResponse {
   header: ResponseHeader | undefined;
   alarms: AlarmMember[];
 }
-export const AlarmResponse: Codec<AlarmResponse> = /* @__PURE__ */ codec<AlarmResponse>({
+export const AlarmResponse: ProtoCodec<AlarmResponse> = /* @__PURE__ */ createProtoCodec<AlarmResponse>({
   typeName: 'etcdserverpb.AlarmResponse',
   create() {
     return { header: undefined, alarms: [] };
@@ -3365,7 +3366,7 @@ export interface DowngradeRequest {
   action: DowngradeRequest_DowngradeAction;
   version: string;
 }
-export const DowngradeRequest: Codec<DowngradeRequest> = /* @__PURE__ */ codec<DowngradeRequest>({
+export const DowngradeRequest: ProtoCodec<DowngradeRequest> = /* @__PURE__ */ createProtoCodec<DowngradeRequest>({
   typeName: 'etcdserverpb.DowngradeRequest',
   create() {
     return { action: 0, version: '' };
@@ -3408,7 +3409,7 @@ export interface DowngradeResponse {
   header: ResponseHeader | undefined;
   version: string;
 }
-export const DowngradeResponse: Codec<DowngradeResponse> = /* @__PURE__ */ codec<DowngradeResponse>({
+export const DowngradeResponse: ProtoCodec<DowngradeResponse> = /* @__PURE__ */ createProtoCodec<DowngradeResponse>({
   typeName: 'etcdserverpb.DowngradeResponse',
   create() {
     return { header: undefined, version: '' };
@@ -3449,37 +3450,38 @@ export const DowngradeResponse: Codec<DowngradeResponse> = /* @__PURE__ */ codec
 export interface DowngradeVersionTestRequest {
   ver: string;
 }
-export const DowngradeVersionTestRequest: Codec<DowngradeVersionTestRequest> = /* @__PURE__ */ codec<DowngradeVersionTestRequest>({
-  typeName: 'etcdserverpb.DowngradeVersionTestRequest',
-  create() {
-    return { ver: '' };
-  },
-  write(m, w) {
-    if (m.ver !== undefined && m.ver.length !== 0) {
-      w.varint32(10);
-      w.string(m.ver);
-    }
-  },
-  read(r, end) {
-    const m = DowngradeVersionTestRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.ver = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const DowngradeVersionTestRequest: ProtoCodec<DowngradeVersionTestRequest> =
+  /* @__PURE__ */ createProtoCodec<DowngradeVersionTestRequest>({
+    typeName: 'etcdserverpb.DowngradeVersionTestRequest',
+    create() {
+      return { ver: '' };
+    },
+    write(m, w) {
+      if (m.ver !== undefined && m.ver.length !== 0) {
+        w.varint32(10);
+        w.string(m.ver);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = DowngradeVersionTestRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.ver = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface StatusRequest {}
-export const StatusRequest: Codec<StatusRequest> = /* @__PURE__ */ codec<StatusRequest>({
+export const StatusRequest: ProtoCodec<StatusRequest> = /* @__PURE__ */ createProtoCodec<StatusRequest>({
   typeName: 'etcdserverpb.StatusRequest',
   create() {
     return {};
@@ -3518,7 +3520,7 @@ export interface StatusResponse {
   dbSizeQuota: number;
   downgradeInfo: DowngradeInfo | undefined;
 }
-export const StatusResponse: Codec<StatusResponse> = /* @__PURE__ */ codec<StatusResponse>({
+export const StatusResponse: ProtoCodec<StatusResponse> = /* @__PURE__ */ createProtoCodec<StatusResponse>({
   typeName: 'etcdserverpb.StatusResponse',
   create() {
     return {
@@ -3654,7 +3656,7 @@ export interface DowngradeInfo {
   enabled: boolean;
   targetVersion: string;
 }
-export const DowngradeInfo: Codec<DowngradeInfo> = /* @__PURE__ */ codec<DowngradeInfo>({
+export const DowngradeInfo: ProtoCodec<DowngradeInfo> = /* @__PURE__ */ createProtoCodec<DowngradeInfo>({
   typeName: 'etcdserverpb.DowngradeInfo',
   create() {
     return { enabled: false, targetVersion: '' };
@@ -3691,7 +3693,7 @@ export const DowngradeInfo: Codec<DowngradeInfo> = /* @__PURE__ */ codec<Downgra
 });
 
 export interface AuthEnableRequest {}
-export const AuthEnableRequest: Codec<AuthEnableRequest> = /* @__PURE__ */ codec<AuthEnableRequest>({
+export const AuthEnableRequest: ProtoCodec<AuthEnableRequest> = /* @__PURE__ */ createProtoCodec<AuthEnableRequest>({
   typeName: 'etcdserverpb.AuthEnableRequest',
   create() {
     return {};
@@ -3716,7 +3718,7 @@ export const AuthEnableRequest: Codec<AuthEnableRequest> = /* @__PURE__ */ codec
 });
 
 export interface AuthDisableRequest {}
-export const AuthDisableRequest: Codec<AuthDisableRequest> = /* @__PURE__ */ codec<AuthDisableRequest>({
+export const AuthDisableRequest: ProtoCodec<AuthDisableRequest> = /* @__PURE__ */ createProtoCodec<AuthDisableRequest>({
   typeName: 'etcdserverpb.AuthDisableRequest',
   create() {
     return {};
@@ -3741,7 +3743,7 @@ export const AuthDisableRequest: Codec<AuthDisableRequest> = /* @__PURE__ */ cod
 });
 
 export interface AuthStatusRequest {}
-export const AuthStatusRequest: Codec<AuthStatusRequest> = /* @__PURE__ */ codec<AuthStatusRequest>({
+export const AuthStatusRequest: ProtoCodec<AuthStatusRequest> = /* @__PURE__ */ createProtoCodec<AuthStatusRequest>({
   typeName: 'etcdserverpb.AuthStatusRequest',
   create() {
     return {};
@@ -3769,7 +3771,7 @@ export interface AuthenticateRequest {
   name: string;
   password: string;
 }
-export const AuthenticateRequest: Codec<AuthenticateRequest> = /* @__PURE__ */ codec<AuthenticateRequest>({
+export const AuthenticateRequest: ProtoCodec<AuthenticateRequest> = /* @__PURE__ */ createProtoCodec<AuthenticateRequest>({
   typeName: 'etcdserverpb.AuthenticateRequest',
   create() {
     return { name: '', password: '' };
@@ -3811,7 +3813,7 @@ export interface AuthUserAddRequest {
   options: UserAddOptions | undefined;
   hashedPassword: string;
 }
-export const AuthUserAddRequest: Codec<AuthUserAddRequest> = /* @__PURE__ */ codec<AuthUserAddRequest>({
+export const AuthUserAddRequest: ProtoCodec<AuthUserAddRequest> = /* @__PURE__ */ createProtoCodec<AuthUserAddRequest>({
   typeName: 'etcdserverpb.AuthUserAddRequest',
   create() {
     return { name: '', password: '', options: undefined, hashedPassword: '' };
@@ -3866,7 +3868,7 @@ export const AuthUserAddRequest: Codec<AuthUserAddRequest> = /* @__PURE__ */ cod
 export interface AuthUserGetRequest {
   name: string;
 }
-export const AuthUserGetRequest: Codec<AuthUserGetRequest> = /* @__PURE__ */ codec<AuthUserGetRequest>({
+export const AuthUserGetRequest: ProtoCodec<AuthUserGetRequest> = /* @__PURE__ */ createProtoCodec<AuthUserGetRequest>({
   typeName: 'etcdserverpb.AuthUserGetRequest',
   create() {
     return { name: '' };
@@ -3898,7 +3900,7 @@ export const AuthUserGetRequest: Codec<AuthUserGetRequest> = /* @__PURE__ */ cod
 export interface AuthUserDeleteRequest {
   name: string;
 }
-export const AuthUserDeleteRequest: Codec<AuthUserDeleteRequest> = /* @__PURE__ */ codec<AuthUserDeleteRequest>({
+export const AuthUserDeleteRequest: ProtoCodec<AuthUserDeleteRequest> = /* @__PURE__ */ createProtoCodec<AuthUserDeleteRequest>({
   typeName: 'etcdserverpb.AuthUserDeleteRequest',
   create() {
     return { name: '' };
@@ -3932,54 +3934,55 @@ export interface AuthUserChangePasswordRequest {
   password: string;
   hashedPassword: string;
 }
-export const AuthUserChangePasswordRequest: Codec<AuthUserChangePasswordRequest> = /* @__PURE__ */ codec<AuthUserChangePasswordRequest>({
-  typeName: 'etcdserverpb.AuthUserChangePasswordRequest',
-  create() {
-    return { name: '', password: '', hashedPassword: '' };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-    if (m.password !== undefined && m.password.length !== 0) {
-      w.varint32(18);
-      w.string(m.password);
-    }
-    if (m.hashedPassword !== undefined && m.hashedPassword.length !== 0) {
-      w.varint32(26);
-      w.string(m.hashedPassword);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserChangePasswordRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        case 18:
-          m.password = r.string();
-          break;
-        case 26:
-          m.hashedPassword = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserChangePasswordRequest: ProtoCodec<AuthUserChangePasswordRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthUserChangePasswordRequest>({
+    typeName: 'etcdserverpb.AuthUserChangePasswordRequest',
+    create() {
+      return { name: '', password: '', hashedPassword: '' };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.password !== undefined && m.password.length !== 0) {
+        w.varint32(18);
+        w.string(m.password);
+      }
+      if (m.hashedPassword !== undefined && m.hashedPassword.length !== 0) {
+        w.varint32(26);
+        w.string(m.hashedPassword);
+      }
+    },
+    read(r, end) {
+      const m = AuthUserChangePasswordRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          case 18:
+            m.password = r.string();
+            break;
+          case 26:
+            m.hashedPassword = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserGrantRoleRequest {
   user: string;
   role: string;
 }
-export const AuthUserGrantRoleRequest: Codec<AuthUserGrantRoleRequest> = /* @__PURE__ */ codec<AuthUserGrantRoleRequest>({
+export const AuthUserGrantRoleRequest: ProtoCodec<AuthUserGrantRoleRequest> = /* @__PURE__ */ createProtoCodec<AuthUserGrantRoleRequest>({
   typeName: 'etcdserverpb.AuthUserGrantRoleRequest',
   create() {
     return { user: '', role: '' };
@@ -4019,46 +4022,48 @@ export interface AuthUserRevokeRoleRequest {
   name: string;
   role: string;
 }
-export const AuthUserRevokeRoleRequest: Codec<AuthUserRevokeRoleRequest> = /* @__PURE__ */ codec<AuthUserRevokeRoleRequest>({
-  typeName: 'etcdserverpb.AuthUserRevokeRoleRequest',
-  create() {
-    return { name: '', role: '' };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-    if (m.role !== undefined && m.role.length !== 0) {
-      w.varint32(18);
-      w.string(m.role);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserRevokeRoleRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        case 18:
-          m.role = r.string();
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserRevokeRoleRequest: ProtoCodec<AuthUserRevokeRoleRequest> = /* @__PURE__ */ createProtoCodec<AuthUserRevokeRoleRequest>(
+  {
+    typeName: 'etcdserverpb.AuthUserRevokeRoleRequest',
+    create() {
+      return { name: '', role: '' };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
+      if (m.role !== undefined && m.role.length !== 0) {
+        w.varint32(18);
+        w.string(m.role);
+      }
+    },
+    read(r, end) {
+      const m = AuthUserRevokeRoleRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          case 18:
+            m.role = r.string();
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
   },
-});
+);
 
 export interface AuthRoleAddRequest {
   name: string;
 }
-export const AuthRoleAddRequest: Codec<AuthRoleAddRequest> = /* @__PURE__ */ codec<AuthRoleAddRequest>({
+export const AuthRoleAddRequest: ProtoCodec<AuthRoleAddRequest> = /* @__PURE__ */ createProtoCodec<AuthRoleAddRequest>({
   typeName: 'etcdserverpb.AuthRoleAddRequest',
   create() {
     return { name: '' };
@@ -4090,7 +4095,7 @@ export const AuthRoleAddRequest: Codec<AuthRoleAddRequest> = /* @__PURE__ */ cod
 export interface AuthRoleGetRequest {
   role: string;
 }
-export const AuthRoleGetRequest: Codec<AuthRoleGetRequest> = /* @__PURE__ */ codec<AuthRoleGetRequest>({
+export const AuthRoleGetRequest: ProtoCodec<AuthRoleGetRequest> = /* @__PURE__ */ createProtoCodec<AuthRoleGetRequest>({
   typeName: 'etcdserverpb.AuthRoleGetRequest',
   create() {
     return { role: '' };
@@ -4120,7 +4125,7 @@ export const AuthRoleGetRequest: Codec<AuthRoleGetRequest> = /* @__PURE__ */ cod
 });
 
 export interface AuthUserListRequest {}
-export const AuthUserListRequest: Codec<AuthUserListRequest> = /* @__PURE__ */ codec<AuthUserListRequest>({
+export const AuthUserListRequest: ProtoCodec<AuthUserListRequest> = /* @__PURE__ */ createProtoCodec<AuthUserListRequest>({
   typeName: 'etcdserverpb.AuthUserListRequest',
   create() {
     return {};
@@ -4145,7 +4150,7 @@ export const AuthUserListRequest: Codec<AuthUserListRequest> = /* @__PURE__ */ c
 });
 
 export interface AuthRoleListRequest {}
-export const AuthRoleListRequest: Codec<AuthRoleListRequest> = /* @__PURE__ */ codec<AuthRoleListRequest>({
+export const AuthRoleListRequest: ProtoCodec<AuthRoleListRequest> = /* @__PURE__ */ createProtoCodec<AuthRoleListRequest>({
   typeName: 'etcdserverpb.AuthRoleListRequest',
   create() {
     return {};
@@ -4172,7 +4177,7 @@ export const AuthRoleListRequest: Codec<AuthRoleListRequest> = /* @__PURE__ */ c
 export interface AuthRoleDeleteRequest {
   role: string;
 }
-export const AuthRoleDeleteRequest: Codec<AuthRoleDeleteRequest> = /* @__PURE__ */ codec<AuthRoleDeleteRequest>({
+export const AuthRoleDeleteRequest: ProtoCodec<AuthRoleDeleteRequest> = /* @__PURE__ */ createProtoCodec<AuthRoleDeleteRequest>({
   typeName: 'etcdserverpb.AuthRoleDeleteRequest',
   create() {
     return { role: '' };
@@ -4205,51 +4210,52 @@ export interface AuthRoleGrantPermissionRequest {
   name: string;
   perm: Permission | undefined;
 }
-export const AuthRoleGrantPermissionRequest: Codec<AuthRoleGrantPermissionRequest> = /* @__PURE__ */ codec<AuthRoleGrantPermissionRequest>({
-  typeName: 'etcdserverpb.AuthRoleGrantPermissionRequest',
-  create() {
-    return { name: '', perm: undefined };
-  },
-  write(m, w) {
-    if (m.name !== undefined && m.name.length !== 0) {
-      w.varint32(10);
-      w.string(m.name);
-    }
-    if (m.perm !== undefined) {
-      w.varint32(18);
-      const mark = w.beginMessage();
-      Permission.write(m.perm, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthRoleGrantPermissionRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.name = r.string();
-          break;
-        case 18:
-          m.perm = Permission.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthRoleGrantPermissionRequest: ProtoCodec<AuthRoleGrantPermissionRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleGrantPermissionRequest>({
+    typeName: 'etcdserverpb.AuthRoleGrantPermissionRequest',
+    create() {
+      return { name: '', perm: undefined };
+    },
+    write(m, w) {
+      if (m.name !== undefined && m.name.length !== 0) {
+        w.varint32(10);
+        w.string(m.name);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.perm !== undefined) {
+        w.varint32(18);
+        const mark = w.beginMessage();
+        Permission.write(m.perm, w);
+        w.endMessage(mark);
+      }
+    },
+    read(r, end) {
+      const m = AuthRoleGrantPermissionRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.name = r.string();
+            break;
+          case 18:
+            m.perm = Permission.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleRevokePermissionRequest {
   role: string;
   key: Uint8Array;
   rangeEnd: Uint8Array;
 }
-export const AuthRoleRevokePermissionRequest: Codec<AuthRoleRevokePermissionRequest> =
-  /* @__PURE__ */ codec<AuthRoleRevokePermissionRequest>({
+export const AuthRoleRevokePermissionRequest: ProtoCodec<AuthRoleRevokePermissionRequest> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleRevokePermissionRequest>({
     typeName: 'etcdserverpb.AuthRoleRevokePermissionRequest',
     create() {
       return { role: '', key: empty, rangeEnd: empty };
@@ -4295,7 +4301,7 @@ export const AuthRoleRevokePermissionRequest: Codec<AuthRoleRevokePermissionRequ
 export interface AuthEnableResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthEnableResponse: Codec<AuthEnableResponse> = /* @__PURE__ */ codec<AuthEnableResponse>({
+export const AuthEnableResponse: ProtoCodec<AuthEnableResponse> = /* @__PURE__ */ createProtoCodec<AuthEnableResponse>({
   typeName: 'etcdserverpb.AuthEnableResponse',
   create() {
     return { header: undefined };
@@ -4329,7 +4335,7 @@ export const AuthEnableResponse: Codec<AuthEnableResponse> = /* @__PURE__ */ cod
 export interface AuthDisableResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthDisableResponse: Codec<AuthDisableResponse> = /* @__PURE__ */ codec<AuthDisableResponse>({
+export const AuthDisableResponse: ProtoCodec<AuthDisableResponse> = /* @__PURE__ */ createProtoCodec<AuthDisableResponse>({
   typeName: 'etcdserverpb.AuthDisableResponse',
   create() {
     return { header: undefined };
@@ -4365,7 +4371,7 @@ export interface AuthStatusResponse {
   enabled: boolean;
   authRevision: number;
 }
-export const AuthStatusResponse: Codec<AuthStatusResponse> = /* @__PURE__ */ codec<AuthStatusResponse>({
+export const AuthStatusResponse: ProtoCodec<AuthStatusResponse> = /* @__PURE__ */ createProtoCodec<AuthStatusResponse>({
   typeName: 'etcdserverpb.AuthStatusResponse',
   create() {
     return { header: undefined, enabled: false, authRevision: 0 };
@@ -4414,7 +4420,7 @@ export interface AuthenticateResponse {
   header: ResponseHeader | undefined;
   token: string;
 }
-export const AuthenticateResponse: Codec<AuthenticateResponse> = /* @__PURE__ */ codec<AuthenticateResponse>({
+export const AuthenticateResponse: ProtoCodec<AuthenticateResponse> = /* @__PURE__ */ createProtoCodec<AuthenticateResponse>({
   typeName: 'etcdserverpb.AuthenticateResponse',
   create() {
     return { header: undefined, token: '' };
@@ -4455,7 +4461,7 @@ export const AuthenticateResponse: Codec<AuthenticateResponse> = /* @__PURE__ */
 export interface AuthUserAddResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserAddResponse: Codec<AuthUserAddResponse> = /* @__PURE__ */ codec<AuthUserAddResponse>({
+export const AuthUserAddResponse: ProtoCodec<AuthUserAddResponse> = /* @__PURE__ */ createProtoCodec<AuthUserAddResponse>({
   typeName: 'etcdserverpb.AuthUserAddResponse',
   create() {
     return { header: undefined };
@@ -4490,7 +4496,7 @@ export interface AuthUserGetResponse {
   header: ResponseHeader | undefined;
   roles: string[];
 }
-export const AuthUserGetResponse: Codec<AuthUserGetResponse> = /* @__PURE__ */ codec<AuthUserGetResponse>({
+export const AuthUserGetResponse: ProtoCodec<AuthUserGetResponse> = /* @__PURE__ */ createProtoCodec<AuthUserGetResponse>({
   typeName: 'etcdserverpb.AuthUserGetResponse',
   create() {
     return { header: undefined, roles: [] };
@@ -4532,7 +4538,7 @@ export const AuthUserGetResponse: Codec<AuthUserGetResponse> = /* @__PURE__ */ c
 export interface AuthUserDeleteResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserDeleteResponse: Codec<AuthUserDeleteResponse> = /* @__PURE__ */ codec<AuthUserDeleteResponse>({
+export const AuthUserDeleteResponse: ProtoCodec<AuthUserDeleteResponse> = /* @__PURE__ */ createProtoCodec<AuthUserDeleteResponse>({
   typeName: 'etcdserverpb.AuthUserDeleteResponse',
   create() {
     return { header: undefined };
@@ -4566,109 +4572,113 @@ export const AuthUserDeleteResponse: Codec<AuthUserDeleteResponse> = /* @__PURE_
 export interface AuthUserChangePasswordResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserChangePasswordResponse: Codec<AuthUserChangePasswordResponse> = /* @__PURE__ */ codec<AuthUserChangePasswordResponse>({
-  typeName: 'etcdserverpb.AuthUserChangePasswordResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserChangePasswordResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserChangePasswordResponse: ProtoCodec<AuthUserChangePasswordResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserChangePasswordResponse>({
+    typeName: 'etcdserverpb.AuthUserChangePasswordResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthUserChangePasswordResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthUserGrantRoleResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserGrantRoleResponse: Codec<AuthUserGrantRoleResponse> = /* @__PURE__ */ codec<AuthUserGrantRoleResponse>({
-  typeName: 'etcdserverpb.AuthUserGrantRoleResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserGrantRoleResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserGrantRoleResponse: ProtoCodec<AuthUserGrantRoleResponse> = /* @__PURE__ */ createProtoCodec<AuthUserGrantRoleResponse>(
+  {
+    typeName: 'etcdserverpb.AuthUserGrantRoleResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
+    },
+    read(r, end) {
+      const m = AuthUserGrantRoleResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
   },
-});
+);
 
 export interface AuthUserRevokeRoleResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthUserRevokeRoleResponse: Codec<AuthUserRevokeRoleResponse> = /* @__PURE__ */ codec<AuthUserRevokeRoleResponse>({
-  typeName: 'etcdserverpb.AuthUserRevokeRoleResponse',
-  create() {
-    return { header: undefined };
-  },
-  write(m, w) {
-    if (m.header !== undefined) {
-      w.varint32(10);
-      const mark = w.beginMessage();
-      ResponseHeader.write(m.header, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = AuthUserRevokeRoleResponse.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 10:
-          m.header = ResponseHeader.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const AuthUserRevokeRoleResponse: ProtoCodec<AuthUserRevokeRoleResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthUserRevokeRoleResponse>({
+    typeName: 'etcdserverpb.AuthUserRevokeRoleResponse',
+    create() {
+      return { header: undefined };
+    },
+    write(m, w) {
+      if (m.header !== undefined) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ResponseHeader.write(m.header, w);
+        w.endMessage(mark);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+    },
+    read(r, end) {
+      const m = AuthUserRevokeRoleResponse.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 10:
+            m.header = ResponseHeader.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface AuthRoleAddResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthRoleAddResponse: Codec<AuthRoleAddResponse> = /* @__PURE__ */ codec<AuthRoleAddResponse>({
+export const AuthRoleAddResponse: ProtoCodec<AuthRoleAddResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleAddResponse>({
   typeName: 'etcdserverpb.AuthRoleAddResponse',
   create() {
     return { header: undefined };
@@ -4703,7 +4713,7 @@ export interface AuthRoleGetResponse {
   header: ResponseHeader | undefined;
   perm: Permission[];
 }
-export const AuthRoleGetResponse: Codec<AuthRoleGetResponse> = /* @__PURE__ */ codec<AuthRoleGetResponse>({
+export const AuthRoleGetResponse: ProtoCodec<AuthRoleGetResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleGetResponse>({
   typeName: 'etcdserverpb.AuthRoleGetResponse',
   create() {
     return { header: undefined, perm: [] };
@@ -4748,7 +4758,7 @@ export interface AuthRoleListResponse {
   header: ResponseHeader | undefined;
   roles: string[];
 }
-export const AuthRoleListResponse: Codec<AuthRoleListResponse> = /* @__PURE__ */ codec<AuthRoleListResponse>({
+export const AuthRoleListResponse: ProtoCodec<AuthRoleListResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleListResponse>({
   typeName: 'etcdserverpb.AuthRoleListResponse',
   create() {
     return { header: undefined, roles: [] };
@@ -4791,7 +4801,7 @@ export interface AuthUserListResponse {
   header: ResponseHeader | undefined;
   users: string[];
 }
-export const AuthUserListResponse: Codec<AuthUserListResponse> = /* @__PURE__ */ codec<AuthUserListResponse>({
+export const AuthUserListResponse: ProtoCodec<AuthUserListResponse> = /* @__PURE__ */ createProtoCodec<AuthUserListResponse>({
   typeName: 'etcdserverpb.AuthUserListResponse',
   create() {
     return { header: undefined, users: [] };
@@ -4833,7 +4843,7 @@ export const AuthUserListResponse: Codec<AuthUserListResponse> = /* @__PURE__ */
 export interface AuthRoleDeleteResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthRoleDeleteResponse: Codec<AuthRoleDeleteResponse> = /* @__PURE__ */ codec<AuthRoleDeleteResponse>({
+export const AuthRoleDeleteResponse: ProtoCodec<AuthRoleDeleteResponse> = /* @__PURE__ */ createProtoCodec<AuthRoleDeleteResponse>({
   typeName: 'etcdserverpb.AuthRoleDeleteResponse',
   create() {
     return { header: undefined };
@@ -4867,8 +4877,8 @@ export const AuthRoleDeleteResponse: Codec<AuthRoleDeleteResponse> = /* @__PURE_
 export interface AuthRoleGrantPermissionResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthRoleGrantPermissionResponse: Codec<AuthRoleGrantPermissionResponse> =
-  /* @__PURE__ */ codec<AuthRoleGrantPermissionResponse>({
+export const AuthRoleGrantPermissionResponse: ProtoCodec<AuthRoleGrantPermissionResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleGrantPermissionResponse>({
     typeName: 'etcdserverpb.AuthRoleGrantPermissionResponse',
     create() {
       return { header: undefined };
@@ -4902,8 +4912,8 @@ export const AuthRoleGrantPermissionResponse: Codec<AuthRoleGrantPermissionRespo
 export interface AuthRoleRevokePermissionResponse {
   header: ResponseHeader | undefined;
 }
-export const AuthRoleRevokePermissionResponse: Codec<AuthRoleRevokePermissionResponse> =
-  /* @__PURE__ */ codec<AuthRoleRevokePermissionResponse>({
+export const AuthRoleRevokePermissionResponse: ProtoCodec<AuthRoleRevokePermissionResponse> =
+  /* @__PURE__ */ createProtoCodec<AuthRoleRevokePermissionResponse>({
     typeName: 'etcdserverpb.AuthRoleRevokePermissionResponse',
     create() {
       return { header: undefined };
@@ -4937,7 +4947,7 @@ export const AuthRoleRevokePermissionResponse: Codec<AuthRoleRevokePermissionRes
 export interface RangeStreamResponse {
   rangeResponse: RangeResponse | undefined;
 }
-export const RangeStreamResponse: Codec<RangeStreamResponse> = /* @__PURE__ */ codec<RangeStreamResponse>({
+export const RangeStreamResponse: ProtoCodec<RangeStreamResponse> = /* @__PURE__ */ createProtoCodec<RangeStreamResponse>({
   typeName: 'etcdserverpb.RangeStreamResponse',
   create() {
     return { rangeResponse: undefined };

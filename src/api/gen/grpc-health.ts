@@ -1,11 +1,11 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import type { MethodDef } from './methods.ts';
 
 export interface HealthCheckRequest {
   service: string;
 }
-export const HealthCheckRequest: Codec<HealthCheckRequest> = /* @__PURE__ */ codec<HealthCheckRequest>({
+export const HealthCheckRequest: ProtoCodec<HealthCheckRequest> = /* @__PURE__ */ createProtoCodec<HealthCheckRequest>({
   typeName: 'grpc.health.v1.HealthCheckRequest',
   create() {
     return { service: '' };
@@ -37,7 +37,7 @@ export const HealthCheckRequest: Codec<HealthCheckRequest> = /* @__PURE__ */ cod
 export interface HealthCheckResponse {
   status: HealthCheckResponse_ServingStatus;
 }
-export const HealthCheckResponse: Codec<HealthCheckResponse> = /* @__PURE__ */ codec<HealthCheckResponse>({
+export const HealthCheckResponse: ProtoCodec<HealthCheckResponse> = /* @__PURE__ */ createProtoCodec<HealthCheckResponse>({
   typeName: 'grpc.health.v1.HealthCheckResponse',
   create() {
     return { status: 0 };
@@ -70,7 +70,7 @@ export const HealthCheckResponse_ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_S
 export type HealthCheckResponse_ServingStatus = number;
 
 export interface HealthListRequest {}
-export const HealthListRequest: Codec<HealthListRequest> = /* @__PURE__ */ codec<HealthListRequest>({
+export const HealthListRequest: ProtoCodec<HealthListRequest> = /* @__PURE__ */ createProtoCodec<HealthListRequest>({
   typeName: 'grpc.health.v1.HealthListRequest',
   create() {
     return {};
@@ -97,7 +97,7 @@ export const HealthListRequest: Codec<HealthListRequest> = /* @__PURE__ */ codec
 export interface HealthListResponse {
   statuses: HealthListResponse_StatusesEntry[];
 }
-export const HealthListResponse: Codec<HealthListResponse> = /* @__PURE__ */ codec<HealthListResponse>({
+export const HealthListResponse: ProtoCodec<HealthListResponse> = /* @__PURE__ */ createProtoCodec<HealthListResponse>({
   typeName: 'grpc.health.v1.HealthListResponse',
   create() {
     return { statuses: [] };
@@ -133,8 +133,8 @@ export interface HealthListResponse_StatusesEntry {
   key: string;
   value: HealthCheckResponse | undefined;
 }
-export const HealthListResponse_StatusesEntry: Codec<HealthListResponse_StatusesEntry> =
-  /* @__PURE__ */ codec<HealthListResponse_StatusesEntry>({
+export const HealthListResponse_StatusesEntry: ProtoCodec<HealthListResponse_StatusesEntry> =
+  /* @__PURE__ */ createProtoCodec<HealthListResponse_StatusesEntry>({
     typeName: 'grpc.health.v1.HealthListResponse.StatusesEntry',
     create() {
       return { key: '', value: undefined };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import type { MethodDef } from './methods.ts';
 
 export interface ServerReflectionRequest {
@@ -10,7 +10,7 @@ export interface ServerReflectionRequest {
   allExtensionNumbersOfType: string | undefined;
   listServices: string | undefined;
 }
-export const ServerReflectionRequest: Codec<ServerReflectionRequest> = /* @__PURE__ */ codec<ServerReflectionRequest>({
+export const ServerReflectionRequest: ProtoCodec<ServerReflectionRequest> = /* @__PURE__ */ createProtoCodec<ServerReflectionRequest>({
   typeName: 'grpc.reflection.v1.ServerReflectionRequest',
   create() {
     return {
@@ -107,7 +107,7 @@ export interface ExtensionRequest {
   containingType: string;
   extensionNumber: number;
 }
-export const ExtensionRequest: Codec<ExtensionRequest> = /* @__PURE__ */ codec<ExtensionRequest>({
+export const ExtensionRequest: ProtoCodec<ExtensionRequest> = /* @__PURE__ */ createProtoCodec<ExtensionRequest>({
   typeName: 'grpc.reflection.v1.ExtensionRequest',
   create() {
     return { containingType: '', extensionNumber: 0 };
@@ -151,7 +151,7 @@ export interface ServerReflectionResponse {
   listServicesResponse: ListServiceResponse | undefined;
   errorResponse: ErrorResponse | undefined;
 }
-export const ServerReflectionResponse: Codec<ServerReflectionResponse> = /* @__PURE__ */ codec<ServerReflectionResponse>({
+export const ServerReflectionResponse: ProtoCodec<ServerReflectionResponse> = /* @__PURE__ */ createProtoCodec<ServerReflectionResponse>({
   typeName: 'grpc.reflection.v1.ServerReflectionResponse',
   create() {
     return {
@@ -247,7 +247,7 @@ export const ServerReflectionResponse: Codec<ServerReflectionResponse> = /* @__P
 export interface FileDescriptorResponse {
   fileDescriptorProto: Uint8Array[];
 }
-export const FileDescriptorResponse: Codec<FileDescriptorResponse> = /* @__PURE__ */ codec<FileDescriptorResponse>({
+export const FileDescriptorResponse: ProtoCodec<FileDescriptorResponse> = /* @__PURE__ */ createProtoCodec<FileDescriptorResponse>({
   typeName: 'grpc.reflection.v1.FileDescriptorResponse',
   create() {
     return { fileDescriptorProto: [] };
@@ -281,7 +281,7 @@ export interface ExtensionNumberResponse {
   baseTypeName: string;
   extensionNumber: number[];
 }
-export const ExtensionNumberResponse: Codec<ExtensionNumberResponse> = /* @__PURE__ */ codec<ExtensionNumberResponse>({
+export const ExtensionNumberResponse: ProtoCodec<ExtensionNumberResponse> = /* @__PURE__ */ createProtoCodec<ExtensionNumberResponse>({
   typeName: 'grpc.reflection.v1.ExtensionNumberResponse',
   create() {
     return { baseTypeName: '', extensionNumber: [] };
@@ -327,7 +327,7 @@ export const ExtensionNumberResponse: Codec<ExtensionNumberResponse> = /* @__PUR
 export interface ListServiceResponse {
   service: ServiceResponse[];
 }
-export const ListServiceResponse: Codec<ListServiceResponse> = /* @__PURE__ */ codec<ListServiceResponse>({
+export const ListServiceResponse: ProtoCodec<ListServiceResponse> = /* @__PURE__ */ createProtoCodec<ListServiceResponse>({
   typeName: 'grpc.reflection.v1.ListServiceResponse',
   create() {
     return { service: [] };
@@ -362,7 +362,7 @@ export const ListServiceResponse: Codec<ListServiceResponse> = /* @__PURE__ */ c
 export interface ServiceResponse {
   name: string;
 }
-export const ServiceResponse: Codec<ServiceResponse> = /* @__PURE__ */ codec<ServiceResponse>({
+export const ServiceResponse: ProtoCodec<ServiceResponse> = /* @__PURE__ */ createProtoCodec<ServiceResponse>({
   typeName: 'grpc.reflection.v1.ServiceResponse',
   create() {
     return { name: '' };
@@ -395,7 +395,7 @@ export interface ErrorResponse {
   errorCode: number;
   errorMessage: string;
 }
-export const ErrorResponse: Codec<ErrorResponse> = /* @__PURE__ */ codec<ErrorResponse>({
+export const ErrorResponse: ProtoCodec<ErrorResponse> = /* @__PURE__ */ createProtoCodec<ErrorResponse>({
   typeName: 'grpc.reflection.v1.ErrorResponse',
   create() {
     return { errorCode: 0, errorMessage: '' };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse } from './etcdserverpb.ts';
 
 export interface Lease {
@@ -7,7 +7,7 @@ export interface Lease {
   TTL: number;
   RemainingTTL: number;
 }
-export const Lease: Codec<Lease> = /* @__PURE__ */ codec<Lease>({
+export const Lease: ProtoCodec<Lease> = /* @__PURE__ */ createProtoCodec<Lease>({
   typeName: 'leasepb.Lease',
   create() {
     return { ID: 0n, TTL: 0, RemainingTTL: 0 };
@@ -53,7 +53,7 @@ export const Lease: Codec<Lease> = /* @__PURE__ */ codec<Lease>({
 export interface LeaseInternalRequest {
   LeaseTimeToLiveRequest: LeaseTimeToLiveRequest | undefined;
 }
-export const LeaseInternalRequest: Codec<LeaseInternalRequest> = /* @__PURE__ */ codec<LeaseInternalRequest>({
+export const LeaseInternalRequest: ProtoCodec<LeaseInternalRequest> = /* @__PURE__ */ createProtoCodec<LeaseInternalRequest>({
   typeName: 'leasepb.LeaseInternalRequest',
   create() {
     return { LeaseTimeToLiveRequest: undefined };
@@ -87,7 +87,7 @@ export const LeaseInternalRequest: Codec<LeaseInternalRequest> = /* @__PURE__ */
 export interface LeaseInternalResponse {
   LeaseTimeToLiveResponse: LeaseTimeToLiveResponse | undefined;
 }
-export const LeaseInternalResponse: Codec<LeaseInternalResponse> = /* @__PURE__ */ codec<LeaseInternalResponse>({
+export const LeaseInternalResponse: ProtoCodec<LeaseInternalResponse> = /* @__PURE__ */ createProtoCodec<LeaseInternalResponse>({
   typeName: 'leasepb.LeaseInternalResponse',
   create() {
     return { LeaseTimeToLiveResponse: undefined };

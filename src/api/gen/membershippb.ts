@@ -1,11 +1,11 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 
 export interface RaftAttributes {
   peerUrls: string[];
   isLearner: boolean;
 }
-export const RaftAttributes: Codec<RaftAttributes> = /* @__PURE__ */ codec<RaftAttributes>({
+export const RaftAttributes: ProtoCodec<RaftAttributes> = /* @__PURE__ */ createProtoCodec<RaftAttributes>({
   typeName: 'membershippb.RaftAttributes',
   create() {
     return { peerUrls: [], isLearner: false };
@@ -46,7 +46,7 @@ export interface Attributes {
   name: string;
   clientUrls: string[];
 }
-export const Attributes: Codec<Attributes> = /* @__PURE__ */ codec<Attributes>({
+export const Attributes: ProtoCodec<Attributes> = /* @__PURE__ */ createProtoCodec<Attributes>({
   typeName: 'membershippb.Attributes',
   create() {
     return { name: '', clientUrls: [] };
@@ -88,7 +88,7 @@ export interface Member {
   raftAttributes: RaftAttributes | undefined;
   memberAttributes: Attributes | undefined;
 }
-export const Member: Codec<Member> = /* @__PURE__ */ codec<Member>({
+export const Member: ProtoCodec<Member> = /* @__PURE__ */ createProtoCodec<Member>({
   typeName: 'membershippb.Member',
   create() {
     return { ID: 0n, raftAttributes: undefined, memberAttributes: undefined };
@@ -138,7 +138,7 @@ export const Member: Codec<Member> = /* @__PURE__ */ codec<Member>({
 export interface ClusterVersionSetRequest {
   ver: string;
 }
-export const ClusterVersionSetRequest: Codec<ClusterVersionSetRequest> = /* @__PURE__ */ codec<ClusterVersionSetRequest>({
+export const ClusterVersionSetRequest: ProtoCodec<ClusterVersionSetRequest> = /* @__PURE__ */ createProtoCodec<ClusterVersionSetRequest>({
   typeName: 'membershippb.ClusterVersionSetRequest',
   create() {
     return { ver: '' };
@@ -171,49 +171,50 @@ export interface ClusterMemberAttrSetRequest {
   memberID: bigint;
   memberAttributes: Attributes | undefined;
 }
-export const ClusterMemberAttrSetRequest: Codec<ClusterMemberAttrSetRequest> = /* @__PURE__ */ codec<ClusterMemberAttrSetRequest>({
-  typeName: 'membershippb.ClusterMemberAttrSetRequest',
-  create() {
-    return { memberID: 0n, memberAttributes: undefined };
-  },
-  write(m, w) {
-    if (m.memberID !== undefined && m.memberID !== 0n) {
-      w.varint32(8);
-      w.bigint64(m.memberID);
-    }
-    if (m.memberAttributes !== undefined) {
-      w.varint32(18);
-      const mark = w.beginMessage();
-      Attributes.write(m.memberAttributes, w);
-      w.endMessage(mark);
-    }
-  },
-  read(r, end) {
-    const m = ClusterMemberAttrSetRequest.create();
-    r.enter();
-    while (r.pos < end) {
-      const tag = r.varint32();
-      switch (tag) {
-        case 8:
-          m.memberID = r.bigUint64();
-          break;
-        case 18:
-          m.memberAttributes = Attributes.read(r, r.messageEnd());
-          break;
-        default:
-          r.skip(tag);
+export const ClusterMemberAttrSetRequest: ProtoCodec<ClusterMemberAttrSetRequest> =
+  /* @__PURE__ */ createProtoCodec<ClusterMemberAttrSetRequest>({
+    typeName: 'membershippb.ClusterMemberAttrSetRequest',
+    create() {
+      return { memberID: 0n, memberAttributes: undefined };
+    },
+    write(m, w) {
+      if (m.memberID !== undefined && m.memberID !== 0n) {
+        w.varint32(8);
+        w.bigint64(m.memberID);
       }
-    }
-    r.leave(r.pos, end);
-    return m;
-  },
-});
+      if (m.memberAttributes !== undefined) {
+        w.varint32(18);
+        const mark = w.beginMessage();
+        Attributes.write(m.memberAttributes, w);
+        w.endMessage(mark);
+      }
+    },
+    read(r, end) {
+      const m = ClusterMemberAttrSetRequest.create();
+      r.enter();
+      while (r.pos < end) {
+        const tag = r.varint32();
+        switch (tag) {
+          case 8:
+            m.memberID = r.bigUint64();
+            break;
+          case 18:
+            m.memberAttributes = Attributes.read(r, r.messageEnd());
+            break;
+          default:
+            r.skip(tag);
+        }
+      }
+      r.leave(r.pos, end);
+      return m;
+    },
+  });
 
 export interface DowngradeInfoSetRequest {
   enabled: boolean;
   ver: string;
 }
-export const DowngradeInfoSetRequest: Codec<DowngradeInfoSetRequest> = /* @__PURE__ */ codec<DowngradeInfoSetRequest>({
+export const DowngradeInfoSetRequest: ProtoCodec<DowngradeInfoSetRequest> = /* @__PURE__ */ createProtoCodec<DowngradeInfoSetRequest>({
   typeName: 'membershippb.DowngradeInfoSetRequest',
   create() {
     return { enabled: false, ver: '' };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import type { Codec } from '../proto-io.ts';
+import type { ProtoCodec } from '../proto-io.ts';
 import {
   AlarmRequest,
   AlarmResponse,
@@ -102,8 +102,8 @@ export interface MethodDef<Req = unknown, Res = unknown> {
   readonly path: string;
   readonly service: string;
   readonly name: string;
-  readonly request: Codec<Req>;
-  readonly response: Codec<Res>;
+  readonly request: ProtoCodec<Req>;
+  readonly response: ProtoCodec<Res>;
   readonly requestStream: boolean;
   readonly responseStream: boolean;
   readonly httpPath: string;

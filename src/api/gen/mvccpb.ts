@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 
 const empty = new Uint8Array(0);
 
@@ -11,7 +11,7 @@ export interface KeyValue {
   value: Uint8Array;
   lease: bigint;
 }
-export const KeyValue: Codec<KeyValue> = /* @__PURE__ */ codec<KeyValue>({
+export const KeyValue: ProtoCodec<KeyValue> = /* @__PURE__ */ createProtoCodec<KeyValue>({
   typeName: 'mvccpb.KeyValue',
   create() {
     return { key: empty, createRevision: 0, modRevision: 0, version: 0, value: empty, lease: 0n };
@@ -80,7 +80,7 @@ export interface Event {
   kv: KeyValue | undefined;
   prevKv: KeyValue | undefined;
 }
-export const Event: Codec<Event> = /* @__PURE__ */ codec<Event>({
+export const Event: ProtoCodec<Event> = /* @__PURE__ */ createProtoCodec<Event>({
   typeName: 'mvccpb.Event',
   create() {
     return { type: 0, kv: undefined, prevKv: undefined };

@@ -1,12 +1,12 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 
 export interface AnyValue {
   stringValue: string | undefined;
   boolValue: boolean | undefined;
   intValue: bigint | undefined;
 }
-export const AnyValue: Codec<AnyValue> = /* @__PURE__ */ codec<AnyValue>({
+export const AnyValue: ProtoCodec<AnyValue> = /* @__PURE__ */ createProtoCodec<AnyValue>({
   typeName: 'opentelemetry.proto.common.v1.AnyValue',
   create() {
     return { stringValue: undefined, boolValue: undefined, intValue: undefined };
@@ -59,7 +59,7 @@ export interface KeyValue {
   key: string;
   value: AnyValue | undefined;
 }
-export const KeyValue: Codec<KeyValue> = /* @__PURE__ */ codec<KeyValue>({
+export const KeyValue: ProtoCodec<KeyValue> = /* @__PURE__ */ createProtoCodec<KeyValue>({
   typeName: 'opentelemetry.proto.common.v1.KeyValue',
   create() {
     return { key: '', value: undefined };
@@ -101,7 +101,7 @@ export interface InstrumentationScope {
   name: string;
   version: string;
 }
-export const InstrumentationScope: Codec<InstrumentationScope> = /* @__PURE__ */ codec<InstrumentationScope>({
+export const InstrumentationScope: ProtoCodec<InstrumentationScope> = /* @__PURE__ */ createProtoCodec<InstrumentationScope>({
   typeName: 'opentelemetry.proto.common.v1.InstrumentationScope',
   create() {
     return { name: '', version: '' };

@@ -1,12 +1,12 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { KeyValue } from './otlp-common.ts';
 
 export interface Resource {
   attributes: KeyValue[];
   droppedAttributesCount: number;
 }
-export const Resource: Codec<Resource> = /* @__PURE__ */ codec<Resource>({
+export const Resource: ProtoCodec<Resource> = /* @__PURE__ */ createProtoCodec<Resource>({
   typeName: 'opentelemetry.proto.resource.v1.Resource',
   create() {
     return { attributes: [], droppedAttributesCount: 0 };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { InstrumentationScope, KeyValue } from './otlp-common.ts';
 import { Resource } from './otlp-resource.ts';
 
@@ -10,7 +10,7 @@ export interface ResourceSpans {
   scopeSpans: ScopeSpans[];
   schemaUrl: string;
 }
-export const ResourceSpans: Codec<ResourceSpans> = /* @__PURE__ */ codec<ResourceSpans>({
+export const ResourceSpans: ProtoCodec<ResourceSpans> = /* @__PURE__ */ createProtoCodec<ResourceSpans>({
   typeName: 'opentelemetry.proto.trace.v1.ResourceSpans',
   create() {
     return { resource: undefined, scopeSpans: [], schemaUrl: '' };
@@ -63,7 +63,7 @@ export interface ScopeSpans {
   spans: Span[];
   schemaUrl: string;
 }
-export const ScopeSpans: Codec<ScopeSpans> = /* @__PURE__ */ codec<ScopeSpans>({
+export const ScopeSpans: ProtoCodec<ScopeSpans> = /* @__PURE__ */ createProtoCodec<ScopeSpans>({
   typeName: 'opentelemetry.proto.trace.v1.ScopeSpans',
   create() {
     return { scope: undefined, spans: [], schemaUrl: '' };
@@ -127,7 +127,7 @@ export interface Span {
   status: Status | undefined;
   flags: number;
 }
-export const Span: Codec<Span> = /* @__PURE__ */ codec<Span>({
+export const Span: ProtoCodec<Span> = /* @__PURE__ */ createProtoCodec<Span>({
   typeName: 'opentelemetry.proto.trace.v1.Span',
   create() {
     return {
@@ -286,7 +286,7 @@ export interface Span_Event {
   attributes: KeyValue[];
   droppedAttributesCount: number;
 }
-export const Span_Event: Codec<Span_Event> = /* @__PURE__ */ codec<Span_Event>({
+export const Span_Event: ProtoCodec<Span_Event> = /* @__PURE__ */ createProtoCodec<Span_Event>({
   typeName: 'opentelemetry.proto.trace.v1.Span.Event',
   create() {
     return { timeUnixNano: 0n, name: '', attributes: [], droppedAttributesCount: 0 };
@@ -343,7 +343,7 @@ export interface Status {
   message: string;
   code: Status_StatusCode;
 }
-export const Status: Codec<Status> = /* @__PURE__ */ codec<Status>({
+export const Status: ProtoCodec<Status> = /* @__PURE__ */ createProtoCodec<Status>({
   typeName: 'opentelemetry.proto.trace.v1.Status',
   create() {
     return { message: '', code: 0 };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import type {
   Entry,
   SnapshotMetadata,
@@ -14,7 +14,7 @@ import type {
 
 const empty = new Uint8Array(0);
 
-export const EntryCodec: Codec<Entry> = /* @__PURE__ */ codec<Entry>({
+export const EntryCodec: ProtoCodec<Entry> = /* @__PURE__ */ createProtoCodec<Entry>({
   typeName: 'raftpb.Entry',
   create() {
     return { Type: 0, Term: 0, Index: 0, Data: empty };
@@ -60,7 +60,7 @@ export const EntryCodec: Codec<Entry> = /* @__PURE__ */ codec<Entry>({
   },
 });
 
-export const SnapshotMetadataCodec: Codec<SnapshotMetadata> = /* @__PURE__ */ codec<SnapshotMetadata>({
+export const SnapshotMetadataCodec: ProtoCodec<SnapshotMetadata> = /* @__PURE__ */ createProtoCodec<SnapshotMetadata>({
   typeName: 'raftpb.SnapshotMetadata',
   create() {
     return { confState: undefined, index: 0, term: 0 };
@@ -101,7 +101,7 @@ export const SnapshotMetadataCodec: Codec<SnapshotMetadata> = /* @__PURE__ */ co
   },
 });
 
-export const SnapshotCodec: Codec<Snapshot> = /* @__PURE__ */ codec<Snapshot>({
+export const SnapshotCodec: ProtoCodec<Snapshot> = /* @__PURE__ */ createProtoCodec<Snapshot>({
   typeName: 'raftpb.Snapshot',
   create() {
     return { data: empty, metadata: undefined };
@@ -139,7 +139,7 @@ export const SnapshotCodec: Codec<Snapshot> = /* @__PURE__ */ codec<Snapshot>({
   },
 });
 
-export const MessageCodec: Codec<Message> = /* @__PURE__ */ codec<Message>({
+export const MessageCodec: ProtoCodec<Message> = /* @__PURE__ */ createProtoCodec<Message>({
   typeName: 'raftpb.Message',
   create() {
     return {
@@ -274,7 +274,7 @@ export const MessageCodec: Codec<Message> = /* @__PURE__ */ codec<Message>({
   },
 });
 
-export const HardStateCodec: Codec<HardState> = /* @__PURE__ */ codec<HardState>({
+export const HardStateCodec: ProtoCodec<HardState> = /* @__PURE__ */ createProtoCodec<HardState>({
   typeName: 'raftpb.HardState',
   create() {
     return { term: 0, vote: 0n, commit: 0 };
@@ -311,7 +311,7 @@ export const HardStateCodec: Codec<HardState> = /* @__PURE__ */ codec<HardState>
   },
 });
 
-export const ConfStateCodec: Codec<ConfState> = /* @__PURE__ */ codec<ConfState>({
+export const ConfStateCodec: ProtoCodec<ConfState> = /* @__PURE__ */ createProtoCodec<ConfState>({
   typeName: 'raftpb.ConfState',
   create() {
     return { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
@@ -390,7 +390,7 @@ export const ConfStateCodec: Codec<ConfState> = /* @__PURE__ */ codec<ConfState>
   },
 });
 
-export const ConfChangeCodec: Codec<ConfChange> = /* @__PURE__ */ codec<ConfChange>({
+export const ConfChangeCodec: ProtoCodec<ConfChange> = /* @__PURE__ */ createProtoCodec<ConfChange>({
   typeName: 'raftpb.ConfChange',
   create() {
     return { id: 0n, type: 0, nodeId: 0n, context: empty };
@@ -436,7 +436,7 @@ export const ConfChangeCodec: Codec<ConfChange> = /* @__PURE__ */ codec<ConfChan
   },
 });
 
-export const ConfChangeSingleCodec: Codec<ConfChangeSingle> = /* @__PURE__ */ codec<ConfChangeSingle>({
+export const ConfChangeSingleCodec: ProtoCodec<ConfChangeSingle> = /* @__PURE__ */ createProtoCodec<ConfChangeSingle>({
   typeName: 'raftpb.ConfChangeSingle',
   create() {
     return { type: 0, nodeId: 0n };
@@ -468,7 +468,7 @@ export const ConfChangeSingleCodec: Codec<ConfChangeSingle> = /* @__PURE__ */ co
   },
 });
 
-export const ConfChangeV2Codec: Codec<ConfChangeV2> = /* @__PURE__ */ codec<ConfChangeV2>({
+export const ConfChangeV2Codec: ProtoCodec<ConfChangeV2> = /* @__PURE__ */ createProtoCodec<ConfChangeV2>({
   typeName: 'raftpb.ConfChangeV2',
   create() {
     return { transition: 0, changes: [], context: empty };

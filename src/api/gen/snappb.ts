@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 
 const empty = new Uint8Array(0);
 
@@ -7,7 +7,7 @@ export interface SnapshotFile {
   crc: number;
   data: Uint8Array;
 }
-export const SnapshotFile: Codec<SnapshotFile> = /* @__PURE__ */ codec<SnapshotFile>({
+export const SnapshotFile: ProtoCodec<SnapshotFile> = /* @__PURE__ */ createProtoCodec<SnapshotFile>({
   typeName: 'snappb.snapshot',
   create() {
     return { crc: 0, data: empty };

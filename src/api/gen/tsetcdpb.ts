@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 
 const empty = new Uint8Array(0);
 import type { MethodDef } from './methods.ts';
@@ -7,7 +7,7 @@ import type { MethodDef } from './methods.ts';
 export interface ChangesRequest {
   revision: number;
 }
-export const ChangesRequest: Codec<ChangesRequest> = /* @__PURE__ */ codec<ChangesRequest>({
+export const ChangesRequest: ProtoCodec<ChangesRequest> = /* @__PURE__ */ createProtoCodec<ChangesRequest>({
   typeName: 'tsetcdpb.ChangesRequest',
   create() {
     return { revision: 0 };
@@ -42,7 +42,7 @@ export interface ChangesResponse {
   blob: Uint8Array;
   remainingBytes: number;
 }
-export const ChangesResponse: Codec<ChangesResponse> = /* @__PURE__ */ codec<ChangesResponse>({
+export const ChangesResponse: ProtoCodec<ChangesResponse> = /* @__PURE__ */ createProtoCodec<ChangesResponse>({
   typeName: 'tsetcdpb.ChangesResponse',
   create() {
     return { compacted: 0, kept: empty, blob: empty, remainingBytes: 0 };
@@ -96,7 +96,7 @@ export interface WrittenRequest {
   key: Uint8Array;
   revisions: number[];
 }
-export const WrittenRequest: Codec<WrittenRequest> = /* @__PURE__ */ codec<WrittenRequest>({
+export const WrittenRequest: ProtoCodec<WrittenRequest> = /* @__PURE__ */ createProtoCodec<WrittenRequest>({
   typeName: 'tsetcdpb.WrittenRequest',
   create() {
     return { key: empty, revisions: [] };
@@ -142,7 +142,7 @@ export const WrittenRequest: Codec<WrittenRequest> = /* @__PURE__ */ codec<Writt
 export interface WrittenResponse {
   written: Written[];
 }
-export const WrittenResponse: Codec<WrittenResponse> = /* @__PURE__ */ codec<WrittenResponse>({
+export const WrittenResponse: ProtoCodec<WrittenResponse> = /* @__PURE__ */ createProtoCodec<WrittenResponse>({
   typeName: 'tsetcdpb.WrittenResponse',
   create() {
     return { written: [] };
@@ -179,7 +179,7 @@ export interface Written {
   time: number;
   user: string;
 }
-export const Written: Codec<Written> = /* @__PURE__ */ codec<Written>({
+export const Written: ProtoCodec<Written> = /* @__PURE__ */ createProtoCodec<Written>({
   typeName: 'tsetcdpb.Written',
   create() {
     return { revision: 0, time: 0, user: '' };

@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { KeyValue } from './mvccpb.ts';
 import { ResponseHeader } from './etcdserverpb.ts';
 
@@ -10,7 +10,7 @@ export interface CampaignRequest {
   lease: bigint;
   value: Uint8Array;
 }
-export const CampaignRequest: Codec<CampaignRequest> = /* @__PURE__ */ codec<CampaignRequest>({
+export const CampaignRequest: ProtoCodec<CampaignRequest> = /* @__PURE__ */ createProtoCodec<CampaignRequest>({
   typeName: 'v3electionpb.CampaignRequest',
   create() {
     return { name: empty, lease: 0n, value: empty };
@@ -57,7 +57,7 @@ export interface CampaignResponse {
   header: ResponseHeader | undefined;
   leader: LeaderKey | undefined;
 }
-export const CampaignResponse: Codec<CampaignResponse> = /* @__PURE__ */ codec<CampaignResponse>({
+export const CampaignResponse: ProtoCodec<CampaignResponse> = /* @__PURE__ */ createProtoCodec<CampaignResponse>({
   typeName: 'v3electionpb.CampaignResponse',
   create() {
     return { header: undefined, leader: undefined };
@@ -103,7 +103,7 @@ export interface LeaderKey {
   rev: number;
   lease: bigint;
 }
-export const LeaderKey: Codec<LeaderKey> = /* @__PURE__ */ codec<LeaderKey>({
+export const LeaderKey: ProtoCodec<LeaderKey> = /* @__PURE__ */ createProtoCodec<LeaderKey>({
   typeName: 'v3electionpb.LeaderKey',
   create() {
     return { name: empty, key: empty, rev: 0, lease: 0n };
@@ -156,7 +156,7 @@ export const LeaderKey: Codec<LeaderKey> = /* @__PURE__ */ codec<LeaderKey>({
 export interface LeaderRequest {
   name: Uint8Array;
 }
-export const LeaderRequest: Codec<LeaderRequest> = /* @__PURE__ */ codec<LeaderRequest>({
+export const LeaderRequest: ProtoCodec<LeaderRequest> = /* @__PURE__ */ createProtoCodec<LeaderRequest>({
   typeName: 'v3electionpb.LeaderRequest',
   create() {
     return { name: empty };
@@ -189,7 +189,7 @@ export interface LeaderResponse {
   header: ResponseHeader | undefined;
   kv: KeyValue | undefined;
 }
-export const LeaderResponse: Codec<LeaderResponse> = /* @__PURE__ */ codec<LeaderResponse>({
+export const LeaderResponse: ProtoCodec<LeaderResponse> = /* @__PURE__ */ createProtoCodec<LeaderResponse>({
   typeName: 'v3electionpb.LeaderResponse',
   create() {
     return { header: undefined, kv: undefined };
@@ -232,7 +232,7 @@ export const LeaderResponse: Codec<LeaderResponse> = /* @__PURE__ */ codec<Leade
 export interface ResignRequest {
   leader: LeaderKey | undefined;
 }
-export const ResignRequest: Codec<ResignRequest> = /* @__PURE__ */ codec<ResignRequest>({
+export const ResignRequest: ProtoCodec<ResignRequest> = /* @__PURE__ */ createProtoCodec<ResignRequest>({
   typeName: 'v3electionpb.ResignRequest',
   create() {
     return { leader: undefined };
@@ -266,7 +266,7 @@ export const ResignRequest: Codec<ResignRequest> = /* @__PURE__ */ codec<ResignR
 export interface ResignResponse {
   header: ResponseHeader | undefined;
 }
-export const ResignResponse: Codec<ResignResponse> = /* @__PURE__ */ codec<ResignResponse>({
+export const ResignResponse: ProtoCodec<ResignResponse> = /* @__PURE__ */ createProtoCodec<ResignResponse>({
   typeName: 'v3electionpb.ResignResponse',
   create() {
     return { header: undefined };
@@ -301,7 +301,7 @@ export interface ProclaimRequest {
   leader: LeaderKey | undefined;
   value: Uint8Array;
 }
-export const ProclaimRequest: Codec<ProclaimRequest> = /* @__PURE__ */ codec<ProclaimRequest>({
+export const ProclaimRequest: ProtoCodec<ProclaimRequest> = /* @__PURE__ */ createProtoCodec<ProclaimRequest>({
   typeName: 'v3electionpb.ProclaimRequest',
   create() {
     return { leader: undefined, value: empty };
@@ -342,7 +342,7 @@ export const ProclaimRequest: Codec<ProclaimRequest> = /* @__PURE__ */ codec<Pro
 export interface ProclaimResponse {
   header: ResponseHeader | undefined;
 }
-export const ProclaimResponse: Codec<ProclaimResponse> = /* @__PURE__ */ codec<ProclaimResponse>({
+export const ProclaimResponse: ProtoCodec<ProclaimResponse> = /* @__PURE__ */ createProtoCodec<ProclaimResponse>({
   typeName: 'v3electionpb.ProclaimResponse',
   create() {
     return { header: undefined };

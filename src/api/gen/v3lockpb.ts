@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { ResponseHeader } from './etcdserverpb.ts';
 
 const empty = new Uint8Array(0);
@@ -8,7 +8,7 @@ export interface LockRequest {
   name: Uint8Array;
   lease: bigint;
 }
-export const LockRequest: Codec<LockRequest> = /* @__PURE__ */ codec<LockRequest>({
+export const LockRequest: ProtoCodec<LockRequest> = /* @__PURE__ */ createProtoCodec<LockRequest>({
   typeName: 'v3lockpb.LockRequest',
   create() {
     return { name: empty, lease: 0n };
@@ -48,7 +48,7 @@ export interface LockResponse {
   header: ResponseHeader | undefined;
   key: Uint8Array;
 }
-export const LockResponse: Codec<LockResponse> = /* @__PURE__ */ codec<LockResponse>({
+export const LockResponse: ProtoCodec<LockResponse> = /* @__PURE__ */ createProtoCodec<LockResponse>({
   typeName: 'v3lockpb.LockResponse',
   create() {
     return { header: undefined, key: empty };
@@ -89,7 +89,7 @@ export const LockResponse: Codec<LockResponse> = /* @__PURE__ */ codec<LockRespo
 export interface UnlockRequest {
   key: Uint8Array;
 }
-export const UnlockRequest: Codec<UnlockRequest> = /* @__PURE__ */ codec<UnlockRequest>({
+export const UnlockRequest: ProtoCodec<UnlockRequest> = /* @__PURE__ */ createProtoCodec<UnlockRequest>({
   typeName: 'v3lockpb.UnlockRequest',
   create() {
     return { key: empty };
@@ -121,7 +121,7 @@ export const UnlockRequest: Codec<UnlockRequest> = /* @__PURE__ */ codec<UnlockR
 export interface UnlockResponse {
   header: ResponseHeader | undefined;
 }
-export const UnlockResponse: Codec<UnlockResponse> = /* @__PURE__ */ codec<UnlockResponse>({
+export const UnlockResponse: ProtoCodec<UnlockResponse> = /* @__PURE__ */ createProtoCodec<UnlockResponse>({
   typeName: 'v3lockpb.UnlockResponse',
   create() {
     return { header: undefined };

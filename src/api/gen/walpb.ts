@@ -1,5 +1,5 @@
 // Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
-import { codec, type Codec } from '../proto-io.ts';
+import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { ConfStateCodec } from './raftpb.ts';
 import type { ConfState } from '../../raft/types.ts';
 
@@ -10,7 +10,7 @@ export interface Record {
   crc: number;
   data: Uint8Array;
 }
-export const Record: Codec<Record> = /* @__PURE__ */ codec<Record>({
+export const Record: ProtoCodec<Record> = /* @__PURE__ */ createProtoCodec<Record>({
   typeName: 'walpb.Record',
   create() {
     return { type: 0, crc: 0, data: empty };
@@ -54,7 +54,7 @@ export interface Snapshot {
   term: number;
   confState: ConfState | undefined;
 }
-export const Snapshot: Codec<Snapshot> = /* @__PURE__ */ codec<Snapshot>({
+export const Snapshot: ProtoCodec<Snapshot> = /* @__PURE__ */ createProtoCodec<Snapshot>({
   typeName: 'walpb.Snapshot',
   create() {
     return { index: 0, term: 0, confState: undefined };

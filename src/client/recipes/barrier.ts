@@ -1,10 +1,10 @@
 /** A barrier: processes wait for as long as its key exists, as in etcd's Go recipe. */
 import type { CallOptions } from '../../wire/channel.ts';
-import { bytes, checkClient, type Bytes, type Client } from '../client.ts';
-import { callOptions, checkOptions, waitOptions } from '../known-options.ts';
+import { argumentToBytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import type { Session, WaitOptions } from '../session.ts';
-import { changed, createKey, withReason } from './keys.ts';
-import { revisionOf } from '../revision.ts';
+import { waitForKeyEvent, createKeyIfAbsent, withAbortReason } from './keys.ts';
+import { responseRevision } from '../revision.ts';
 
 /**
  * A barrier that processes wait at until it is released.
@@ -20,7 +20,7 @@ export class Barrier {
   constructor(client: Client, name: Bytes) {
     checkClient(client, 'a Barrier');
     this.#client = client;
-    this.#key = bytes(name, 'name');
+    this.#key = argumentToBytes(name, 'name');
   }
 
   /**
@@ -29,25 +29,25 @@ export class Barrier {
    * @throws Error when it is already closed
    */
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
-    checkOptions(options, { ...callOptions, session: true }, 'hold');
-    const revision = await createKey(this.#client, this.#key, '', { ...options, lease: options.session?.lease });
+    validateOptions(options, { ...callOptionSchema, session: true }, 'hold');
+    const revision = await createKeyIfAbsent(this.#client, this.#key, '', { ...options, lease: options.session?.lease });
     if (revision === undefined) throw new Error('barrier: held already');
   }
 
   /** Opens the barrier: everybody who waits goes on. */
   async release(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'release');
+    validateOptions(options, callOptionSchema, 'release');
     await this.#client.delete(this.#key, options);
   }
 
   /** Resolves once the barrier is open. @throws the signal's reason */
   async wait(options: WaitOptions = {}): Promise<void> {
-    checkOptions(options, waitOptions, 'wait');
-    return withReason(options.signal, async () => {
+    validateOptions(options, waitOptionSchema, 'wait');
+    return withAbortReason(options.signal, async () => {
       for (;;) {
         const { kvs, header } = await this.#client.get(this.#key, { signal: options.signal, keysOnly: true });
         if (kvs.length === 0) return;
-        await changed(this.#client, [{ key: this.#key, type: 'delete' }], revisionOf({ header }), options);
+        await waitForKeyEvent(this.#client, [{ key: this.#key, type: 'delete' }], responseRevision({ header }), options);
       }
     });
   }

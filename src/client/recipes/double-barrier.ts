@@ -8,14 +8,14 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { op, type Bytes } from '../client.ts';
-import { checkOptions, waitOptions } from '../known-options.ts';
+import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, type Session, type WaitOptions } from '../session.ts';
-import { undoneWhenLate } from '../late-writes.ts';
-import { withdraw } from '../turns.ts';
+import { withLateWriteCleanup } from '../late-writes.ts';
+import { leaveLockQueue } from '../turns.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { either } from '../signals.ts';
-import { changed, createKey, keyUnder, uniqueName, withReason } from './keys.ts';
-import { revisionOf } from '../revision.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { waitForKeyEvent, createKeyIfAbsent, keyWithPrefix, uniqueTimestampName, withAbortReason } from './keys.ts';
+import { responseRevision } from '../revision.ts';
 
 /** The barrier already had its full number of processes. */
 export class BarrierFullError extends Error {
@@ -43,8 +43,8 @@ export class DoubleBarrier {
     checkSession(session, 'a DoubleBarrier');
     if (!Number.isInteger(count) || count < 1) throw new TypeError(`a barrier is for a whole number of processes, not ${String(count)}`);
     this.#session = session;
-    this.#waiters = keyUnder(name, '/waiters/');
-    this.#ready = keyUnder(name, '/ready');
+    this.#waiters = keyWithPrefix(name, '/waiters/');
+    this.#ready = keyWithPrefix(name, '/ready');
     this.#count = count;
   }
 
@@ -54,20 +54,20 @@ export class DoubleBarrier {
    * process no longer counts as entered.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
-    checkOptions(options, waitOptions, 'enter');
+    validateOptions(options, waitOptionSchema, 'enter');
     if (this.#key !== undefined) throw new Error('barrier: entered already');
-    const { signal, release } = either(options.signal, this.#session.lost);
-    let key = keyUnder(this.#waiters, uniqueName());
+    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
+    let key = keyWithPrefix(this.#waiters, uniqueTimestampName());
     try {
-      if ((await this.#look(signal)).waiters.length >= this.#count) throw new BarrierFullError('barrier: enough have entered');
+      if ((await this.#readWaiters(signal)).waiters.length >= this.#count) throw new BarrierFullError('barrier: enough have entered');
       const { client, lease } = this.#session;
       let revision: number | undefined;
-      while ((revision = await undoneWhenLate(this.#session, key, createKey(client, key, '', { lease, signal }))) === undefined)
-        key = keyUnder(this.#waiters, uniqueName());
+      while ((revision = await withLateWriteCleanup(this.#session, key, createKeyIfAbsent(client, key, '', { lease, signal }))) === undefined)
+        key = keyWithPrefix(this.#waiters, uniqueTimestampName());
       await this.#untilReady(key, revision, signal);
       this.#key = key;
     } catch (error) {
-      await withdraw(this.#session, key);
+      await leaveLockQueue(this.#session, key);
       signal.throwIfAborted();
       throw error;
     } finally {
@@ -77,7 +77,7 @@ export class DoubleBarrier {
 
   async #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
     for (;;) {
-      const { waiters, ready, revision: at } = await this.#look(signal);
+      const { waiters, ready, revision: at } = await this.#readWaiters(signal);
       // An older key was left by an earlier round.
       if (ready !== undefined && ready.modRevision > revision) return;
       const place = waiters.findIndex((kv) => equalBytes(kv.key, key));
@@ -93,7 +93,7 @@ export class DoubleBarrier {
         { key: this.#ready, type: 'put' },
         { key, type: 'delete' },
       ] as const;
-      await changed(this.#session.client, changes, at, { signal });
+      await waitForKeyEvent(this.#session.client, changes, at, { signal });
     }
   }
 
@@ -101,18 +101,18 @@ export class DoubleBarrier {
    * Resolves once all processes have left or died. @throws LeaseExpiredError; the signal's reason
    */
   async leave(options: WaitOptions = {}): Promise<void> {
-    checkOptions(options, waitOptions, 'leave');
+    validateOptions(options, waitOptionSchema, 'leave');
     const key = this.#key;
     if (key === undefined) throw new Error('barrier: not entered');
-    const { signal, release } = either(options.signal, this.#session.lost);
-    await withReason(signal, () => this.#untilLeft(key, signal)).finally(release);
+    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
+    await withAbortReason(signal, () => this.#untilLeft(key, signal)).finally(release);
     this.#key = undefined;
   }
 
   async #untilLeft(key: Uint8Array, signal: AbortSignal): Promise<void> {
     const { client } = this.#session;
     for (;;) {
-      const { waiters, revision } = await this.#look(signal);
+      const { waiters, revision } = await this.#readWaiters(signal);
       const first = waiters[0];
       const last = waiters.at(-1);
       if (first === undefined || last === undefined) return;
@@ -123,17 +123,17 @@ export class DoubleBarrier {
       }
       // The first process keeps its key until the others have left; they wait for that.
       if (!isFirst) await client.delete(key, { signal });
-      await changed(client, [{ key: isFirst ? last.key : first.key, type: 'delete' }], revision, { signal });
+      await waitForKeyEvent(client, [{ key: isFirst ? last.key : first.key, type: 'delete' }], revision, { signal });
     }
   }
 
   /** The processes, in order of arrival. */
-  async #look(signal: AbortSignal): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; revision: number }> {
+  async #readWaiters(signal: AbortSignal): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; revision: number }> {
     const { responses, header } = await this.#session.client
       .txn()
       .then(op.get(this.#waiters, { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }), op.get(this.#ready))
       .commit({ signal });
     const [waiters = [], ready = []] = responses.map((r) => r.responseRange?.kvs ?? []);
-    return { waiters, ready: ready[0], revision: revisionOf({ header }) };
+    return { waiters, ready: ready[0], revision: responseRevision({ header }) };
   }
 }

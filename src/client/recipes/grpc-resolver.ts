@@ -9,7 +9,7 @@ import { sleep } from '../connection.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
 
 /** Pause before the next attempt when no member answered, ms. */
-const againMs = 1000;
+const retryDelayMs = 1000;
 
 interface Target {
   readonly path: string;
@@ -83,14 +83,14 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
           for await (const found of watchService(client, this.#service, { signal })) {
             if (signal.aborted) return;
             const note = found.length === 0 ? `no endpoint of "${this.#service}" is registered` : '';
-            this.#listener({ ok: true, value: found.flatMap(endpointOf) }, {}, null, note);
+            this.#listener({ ok: true, value: found.flatMap(parseGrpcEndpoint) }, {}, null, note);
           }
         } catch (error) {
           if (signal.aborted) return;
           const details = `the endpoints of "${this.#service}" cannot be looked up: ${String(error)}`;
           this.#listener({ ok: false, error: { code: Code.Unavailable, details, metadata: new grpc.Metadata() } }, {}, null, '');
         }
-        await sleep(againMs, signal).catch(() => undefined);
+        await sleep(retryDelayMs, signal).catch(() => undefined);
       }
     }
   }
@@ -98,7 +98,7 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
 }
 
 /** Parses `host:port`, `[::1]:port` or `unix:PATH`; returns an empty list for anything else. */
-function endpointOf({ address }: ServiceEndpoint): Endpoint[] {
+function parseGrpcEndpoint({ address }: ServiceEndpoint): Endpoint[] {
   if (address.startsWith('unix:')) return [{ addresses: [{ path: address.slice('unix:'.length).replace(/^\/\/(?=\/)/, '') }] }];
   const [, bracketed, plain, port] = /^(?:\[([^\]]+)\]|([^:]*)):(\d+)$/.exec(address) ?? [];
   if (port === undefined) return [];

@@ -2,17 +2,17 @@
 import { type Bytes, compare, op } from '../client.ts';
 import { sleep } from '../connection.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
-import { revisionOf } from '../revision.ts';
-import { leaseGone, type Session } from '../session.ts';
-import { either } from '../signals.ts';
-import { changed } from './keys.ts';
+import { responseRevision } from '../revision.ts';
+import { rethrowAsLeaseExpired, type Session } from '../session.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { waitForKeyEvent } from './keys.ts';
 
 /** Pause after a failure, ms. */
 const retryMs = 1000;
 /** Pause after a member has refused the watch, ms. */
-const refusedMs = 60_000;
+const watchRefusedDelayMs = 60_000;
 
-export interface WrittenKey {
+export interface RegisteredKey {
   readonly key: Uint8Array;
   readonly value: Bytes;
   /** The revision at which the key was written. */
@@ -24,23 +24,23 @@ export interface WrittenKey {
  * has overwritten is left alone, so that two processes with the same key do not compete for it.
  * Resolves when the session is lost, the client is closed, or the signal fires; never rejects.
  */
-export async function keepKey(session: Session, written: WrittenKey, stop?: AbortSignal): Promise<void> {
+export async function recreateKeyWhenDeleted(session: Session, written: RegisteredKey, stop?: AbortSignal): Promise<void> {
   const { client, lease } = session;
   const { key, value } = written;
-  const { signal, release } = either(session.lost, stop);
+  const { signal, release } = combineAbortSignals(session.lost, stop);
   for (let { revision } = written; !signal.aborted && !client.connection.closed;) {
     try {
-      await changed(client, [{ key, type: 'delete' }], revision, { signal });
+      await waitForKeyEvent(client, [{ key, type: 'delete' }], revision, { signal });
       const write = client
         .txn()
         .if(compare.version(key, '=', 0))
         .then(op.put(key, value, { lease }));
-      revision = revisionOf(await write.commit({ signal }).catch(leaseGone));
+      revision = responseRevision(await write.commit({ signal }).catch(rethrowAsLeaseExpired));
     } catch (error) {
       // The lease was revoked, and its next renewal may be far away.
       if (error instanceof LeaseExpiredError) session.orphan();
       // A user who may only write the key cannot watch it. Each attempt is logged by the member.
-      await sleep(error instanceof WatchCanceledError ? refusedMs : retryMs, signal).catch(() => undefined);
+      await sleep(error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal).catch(() => undefined);
     }
   }
   release();

@@ -3,22 +3,22 @@
  * them.
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { bytes, compare, op, type Bytes, type Client, type Span } from '../client.ts';
-import { leaseGone, type WaitOptions } from '../session.ts';
+import { argumentToBytes, compare, op, type Bytes, type Client, type Span } from '../client.ts';
+import { rethrowAsLeaseExpired, type WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
-import { despiteOutages, isOutage } from '../outage.ts';
-import { revisionOf } from '../revision.ts';
+import { retryWhileUnreachable, isClusterOutageError } from '../outage.ts';
+import { responseRevision } from '../revision.ts';
 
 /** Longest pause before a retry after another process was faster, ms. */
 const pauseMsMax = 50;
 
-export const keyUnder = (prefix: Bytes, text: string): Uint8Array => Buffer.concat([bytes(prefix, 'name'), utf8(text)]);
+export const keyWithPrefix = (prefix: Bytes, text: string): Uint8Array => Buffer.concat([argumentToBytes(prefix, 'name'), utf8Bytes(text)]);
 
 /** The time of day in nanoseconds. The names only have to differ. */
-export function uniqueName(): string {
+export function uniqueTimestampName(): string {
   return String(BigInt(Date.now()) * 1_000_000n + (process.hrtime.bigint() % 1_000_000n));
 }
 
@@ -27,7 +27,7 @@ export function uniqueName(): string {
  * @returns its revision, or undefined when the key exists.
  * @throws LeaseExpiredError when the lease is gone
  */
-export async function createKey(
+export async function createKeyIfAbsent(
   client: Client,
   key: Uint8Array,
   value: Bytes,
@@ -39,15 +39,15 @@ export async function createKey(
     .if(compare.version(key, '=', 0))
     .then(op.put(key, value, { lease }))
     .commit({ timeoutMs, signal, metadata })
-    .catch(leaseGone);
-  return succeeded ? revisionOf({ header }) : undefined;
+    .catch(rethrowAsLeaseExpired);
+  return succeeded ? responseRevision({ header }) : undefined;
 }
 
 /**
  * Deletes a pair if it is unchanged since it was read. Returns false when another process was
  * faster.
  */
-export async function deletePair(client: Client, kv: KeyValue, options: CallOptions = {}): Promise<boolean> {
+export async function deleteIfUnchanged(client: Client, kv: KeyValue, options: CallOptions = {}): Promise<boolean> {
   const { succeeded } = await client
     .txn()
     .if(compare.modRevision(kv.key, '=', kv.modRevision))
@@ -60,7 +60,7 @@ export async function deletePair(client: Client, kv: KeyValue, options: CallOpti
  * Makes an aborted call reject with the signal's reason (the lost session's or the caller's own),
  * wherever it was interrupted.
  */
-export async function withReason<T>(signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
+export async function withAbortReason<T>(signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {
@@ -74,25 +74,25 @@ export async function withReason<T>(signal: AbortSignal | undefined, run: () => 
  * was done: `write` is then called with `again`, and must have the same effect as if called once.
  * @throws other errors of `write`; the signal's reason
  */
-export function untilAnswered<T>(write: (again: boolean) => Promise<T>, signal: AbortSignal): Promise<T> {
-  return withReason(signal, async () => {
+export function retryWriteUntilAcked<T>(write: (again: boolean) => Promise<T>, signal: AbortSignal): Promise<T> {
+  return withAbortReason(signal, async () => {
     for (let attempt = 0, again = false; ; attempt++) {
       try {
         return await write(again);
       } catch (error) {
-        if (!isOutage(error) || (error.unsent && !again)) throw error;
+        if (!isClusterOutageError(error) || (error.unsent && !again)) throw error;
         again = true;
       }
-      await pauseBetweenTries(attempt, { signal });
+      await backOffAfterConflict(attempt, { signal });
     }
   });
 }
 
-export function pauseBetweenTries(attempt: number, options: WaitOptions = {}): Promise<void> {
+export function backOffAfterConflict(attempt: number, options: WaitOptions = {}): Promise<void> {
   return sleep(Math.random() * Math.min(pauseMsMax, 2 ** attempt), options.signal);
 }
 
-export interface Change extends Span {
+export interface KeyEventFilter extends Span {
   readonly key: Uint8Array;
   readonly type: 'put' | 'delete';
 }
@@ -103,11 +103,11 @@ export interface Change extends Span {
  * missed. Keeps waiting during an outage.
  * @throws the signal's reason
  */
-export function changed(client: Client, changes: readonly Change[], revision: number, options: WaitOptions = {}): Promise<void> {
-  return despiteOutages(() => firstChange(client, changes, revision, options), options.signal);
+export function waitForKeyEvent(client: Client, changes: readonly KeyEventFilter[], revision: number, options: WaitOptions = {}): Promise<void> {
+  return retryWhileUnreachable(() => firstChange(client, changes, revision, options), options.signal);
 }
 
-async function firstChange(client: Client, changes: readonly Change[], revision: number, options: WaitOptions): Promise<void> {
+async function firstChange(client: Client, changes: readonly KeyEventFilter[], revision: number, options: WaitOptions): Promise<void> {
   options.signal?.throwIfAborted();
   const watchers = changes.map(({ key, type, ...span }) =>
     client.watch(key, { ...span, startRevision: revision + 1, noPut: type === 'delete', noDelete: type === 'put', signal: options.signal }),

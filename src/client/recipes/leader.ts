@@ -1,11 +1,11 @@
 /** A job that runs in one of several processes, and moves to another one when that process fails. */
 import { hostname } from 'node:os';
-import { bytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { argumentToBytes, checkClient, type Bytes, type Client } from '../client.ts';
 import { Election } from '../election.ts';
-import { checkOptions, type Known, waitOptions } from '../known-options.ts';
-import { isOutage } from '../outage.ts';
-import { either } from '../signals.ts';
-import { type SessionLoopOptions, withSessions } from './sessions.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { isClusterOutageError } from '../outage.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { type SessionLoopOptions, runSessionLoop } from './sessions.ts';
 
 /** The options of `runAsLeader`. */
 export interface LeaderOptions extends SessionLoopOptions {
@@ -13,7 +13,7 @@ export interface LeaderOptions extends SessionLoopOptions {
   readonly value?: Bytes | undefined;
 }
 
-const knownOptions = { ...waitOptions, ttlSeconds: true, value: true } as const satisfies Known<LeaderOptions>;
+const knownOptions = { ...waitOptionSchema, ttlSeconds: true, value: true } as const satisfies OptionSchema<LeaderOptions>;
 
 /**
  * Campaigns in the election `name`, and runs `job` while this process is the leader. When the leadership is lost, the job's signal fires;
@@ -36,15 +36,15 @@ export async function runAsLeader(
   options: LeaderOptions = {},
 ): Promise<void> {
   checkClient(client, 'runAsLeader');
-  checkOptions(options, knownOptions, 'runAsLeader');
+  validateOptions(options, knownOptions, 'runAsLeader');
   if (typeof job !== 'function') throw new TypeError('runAsLeader needs a job: runAsLeader(client, name, async (signal) => { … })');
-  const prefix = bytes(name, 'name');
-  const value = bytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
-  await withSessions(client, options, async (session) => {
+  const prefix = argumentToBytes(name, 'name');
+  const value = argumentToBytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
+  await runSessionLoop(client, options, async (session) => {
     const election = new Election(session, prefix);
     await election.campaign(value, { signal: options.signal });
     const ended = new AbortController();
-    const { signal } = either(election.lost, options.signal, ended.signal);
+    const { signal } = combineAbortSignals(election.lost, options.signal, ended.signal);
     // Reading `lost` again checks the lease's deadline, which a paused process may have missed.
     const isOver = (): boolean => election.lost.aborted || signal.aborted;
     try {
@@ -52,8 +52,8 @@ export async function runAsLeader(
       return isOver() ? 'again' : 'done';
     } catch (error) {
       if (isOver()) return 'again';
-      // `withSessions` pauses, so that a job that fails at once does not flood the cluster with campaigns.
-      if (isOutage(error)) throw error;
+      // `runSessionLoop` pauses, so that a job that fails at once does not flood the cluster with campaigns.
+      if (isClusterOutageError(error)) throw error;
       return { error };
     } finally {
       // Work that the job has left running must stop before another process leads.

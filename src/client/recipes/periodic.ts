@@ -4,20 +4,20 @@
  * that the next process neither repeats nor skips a run.
  */
 import { utf8Text } from '../../base/bytes.ts';
-import { bytes, checkClient, op, type Bytes, type Client } from '../client.ts';
+import { argumentToBytes, checkClient, op, type Bytes, type Client } from '../client.ts';
 import { Mutex } from '../mutex.ts';
-import { checkOptions, type Known, waitOptions } from '../known-options.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
-import { either } from '../signals.ts';
-import { untilAnswered } from './keys.ts';
-import { type Outcome, withSessions } from './sessions.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { retryWriteUntilAcked } from './keys.ts';
+import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
 
 /**
  * Longest single sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted
  * meanwhile.
  */
-const pieceMs = 60_000;
+const sleepMsMax = 60_000;
 
 /** How often a task runs. */
 export interface PeriodicOptions extends WaitOptions {
@@ -32,7 +32,7 @@ export interface PeriodicOptions extends WaitOptions {
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
-const knownOptions = { ...waitOptions, everyMs: true, ttlSeconds: true, onError: 'function' } as const satisfies Known<PeriodicOptions>;
+const knownOptions = { ...waitOptionSchema, everyMs: true, ttlSeconds: true, onError: 'function' } as const satisfies OptionSchema<PeriodicOptions>;
 
 /** What the task receives at each run. */
 export interface PeriodicRun {
@@ -60,16 +60,16 @@ export async function runPeriodically(
   task: (run: PeriodicRun) => Promise<void> | void,
 ): Promise<void> {
   checkClient(client, 'runPeriodically');
-  checkOptions(options, knownOptions, 'runPeriodically');
+  validateOptions(options, knownOptions, 'runPeriodically');
   if (typeof task !== 'function')
     throw new TypeError('runPeriodically needs a task: runPeriodically(client, name, { everyMs }, async () => { … })');
   if (!(options.everyMs > 0)) throw new TypeError(`everyMs must be a number above 0, not ${String(options.everyMs)}`);
-  const key = bytes(name, 'name');
-  await withSessions(client, options, async (session) => {
+  const key = argumentToBytes(name, 'name');
+  await runSessionLoop(client, options, async (session) => {
     const mutex = new Mutex(session, key);
     await mutex.lock({ signal: options.signal });
     const ended = new AbortController();
-    const { signal } = either(mutex.lost, options.signal, ended.signal);
+    const { signal } = combineAbortSignals(mutex.lost, options.signal, ended.signal);
     try {
       return await runWhileHeld(client, key, mutex, options, task, signal);
     } catch (error) {
@@ -90,7 +90,7 @@ async function runWhileHeld(
   { everyMs, onError }: PeriodicOptions,
   task: (run: PeriodicRun) => Promise<void> | void,
   signal: AbortSignal,
-): Promise<Outcome> {
+): Promise<SessionLoopOutcome> {
   while (!signal.aborted) {
     const last = await client.getOne(key, { signal });
     const now = Date.now();
@@ -98,7 +98,7 @@ async function runWhileHeld(
     // Clocks differ between machines, and one that is ahead must not delay the task by more than an
     // interval. A run that is late by a whole interval is due now.
     const due = Number.isNaN(next) || next < now - everyMs ? now : Math.min(next, now + everyMs);
-    for (let left = due - now; left > 0; left = due - Date.now()) await sleep(Math.min(left, pieceMs), signal);
+    for (let left = due - now; left > 0; left = due - Date.now()) await sleep(Math.min(left, sleepMsMax), signal);
     // Repeated when its answer is lost: otherwise the next process might believe that the run was
     // done.
     const begin = (): Promise<{ readonly succeeded: boolean }> =>
@@ -107,7 +107,7 @@ async function runWhileHeld(
         .if(mutex.isOwner())
         .then(op.put(key, String(due)))
         .commit({ signal });
-    const { succeeded } = await untilAnswered(begin, signal);
+    const { succeeded } = await retryWriteUntilAcked(begin, signal);
     if (!succeeded) break;
     try {
       await task({ signal, due: new Date(due), revision: mutex.revision });

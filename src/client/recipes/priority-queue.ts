@@ -6,18 +6,18 @@
  *   __jobs/00005                   written with each item of that priority, so that two writers
  *                                  never take one number
  */
-import { utf8, utf8Text } from '../../base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op, type Bytes, type Client } from '../client.ts';
-import { callOptions, checkOptions } from '../known-options.ts';
-import { keyUnder, pauseBetweenTries } from './keys.ts';
-import { QueueItems } from './queue-items.ts';
-import { revisionOf } from '../revision.ts';
+import { callOptionSchema, validateOptions } from '../known-options.ts';
+import { keyWithPrefix, backOffAfterConflict } from './keys.ts';
+import { QueueConsumer } from './queue-items.ts';
+import { responseRevision } from '../revision.ts';
 
 const priorityMax = 65_535;
 
 /** A queue that returns the lowest priority number first, and equal ones in order of arrival. */
-export class PriorityQueue extends QueueItems {
+export class PriorityQueue extends QueueConsumer {
   constructor(client: Client, name: Bytes) {
     super(client, name, 'KEY');
   }
@@ -28,11 +28,11 @@ export class PriorityQueue extends QueueItems {
    * @throws TypeError for others
    */
   async enqueue(value: Bytes, priority: number, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'enqueue');
+    validateOptions(options, callOptionSchema, 'enqueue');
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);
-    const prefix = keyUnder(this.prefix, String(priority).padStart(5, '0'));
-    const guard = Buffer.concat([utf8('__'), prefix]);
+    const prefix = keyWithPrefix(this.prefix, String(priority).padStart(5, '0'));
+    const guard = Buffer.concat([utf8Bytes('__'), prefix]);
     for (let attempt = 0; ; attempt++) {
       const found = await this.client.get(prefix, {
         ...options,
@@ -43,14 +43,14 @@ export class PriorityQueue extends QueueItems {
       });
       const last = found.kvs[0];
       const number = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
-      const key = keyUnder(prefix, `/${String(number).padStart(16, '0')}`);
+      const key = keyWithPrefix(prefix, `/${String(number).padStart(16, '0')}`);
       const { succeeded } = await this.client
         .txn()
-        .if(compare.modRevision(guard, '<', revisionOf(found) + 1))
+        .if(compare.modRevision(guard, '<', responseRevision(found) + 1))
         .then(op.put(guard, ''), op.put(key, value))
         .commit(options);
       if (succeeded) return;
-      await pauseBetweenTries(attempt, options);
+      await backOffAfterConflict(attempt, options);
     }
   }
 }

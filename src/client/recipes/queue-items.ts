@@ -8,16 +8,16 @@
  *                       the next call of `take` puts the item back
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { latin1, utf8, utf8Text } from '../../base/bytes.ts';
-import type { TxnAnswer } from '../answers.ts';
-import { bytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
-import { checkOptions, waitOptions } from '../known-options.ts';
-import { checkSession, leaseGone, type Session, type WaitOptions } from '../session.ts';
+import { bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import type { ClientTxnResponse } from '../answers.ts';
+import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { validateOptions, waitOptionSchema } from '../known-options.ts';
+import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../session.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { either } from '../signals.ts';
-import { type Change, changed, deletePair, keyUnder, uniqueName, untilAnswered, withReason } from './keys.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { type KeyEventFilter, waitForKeyEvent, deleteIfUnchanged, keyWithPrefix, uniqueTimestampName, retryWriteUntilAcked, withAbortReason } from './keys.ts';
 import { Message } from './message.ts';
-import { revisionOf } from '../revision.ts';
+import { responseRevision } from '../revision.ts';
 
 /** An item that returns to the queue unless `done` is called. */
 export class TakenItem extends Message {
@@ -42,7 +42,7 @@ export class TakenItem extends Message {
   }
 }
 
-export abstract class QueueItems {
+export abstract class QueueConsumer {
   /** The client that the queue was made with. */
   readonly client: Client;
   protected readonly prefix: Uint8Array;
@@ -53,9 +53,9 @@ export abstract class QueueItems {
   protected constructor(client: Client, name: Bytes, sort: 'MOD' | 'KEY') {
     checkClient(client, sort === 'MOD' ? 'a Queue' : 'a PriorityQueue');
     this.client = client;
-    this.prefix = keyUnder(name, '/');
-    this.#taken = Buffer.concat([utf8('__'), bytes(name), utf8('/taken/')]);
-    this.#taker = Buffer.concat([utf8('__'), bytes(name), utf8('/taker/')]);
+    this.prefix = keyWithPrefix(name, '/');
+    this.#taken = Buffer.concat([utf8Bytes('__'), argumentToBytes(name), utf8Bytes('/taken/')]);
+    this.#taker = Buffer.concat([utf8Bytes('__'), argumentToBytes(name), utf8Bytes('/taker/')]);
     this.#sort = sort;
   }
 
@@ -65,11 +65,11 @@ export abstract class QueueItems {
    * @throws the signal's reason; EtcdError
    */
   async dequeue(options: WaitOptions = {}): Promise<Message> {
-    checkOptions(options, waitOptions, 'dequeue');
+    validateOptions(options, waitOptionSchema, 'dequeue');
     for (;;) {
-      const kv = await withReason(options.signal, () => this.#first(options, false));
+      const kv = await withAbortReason(options.signal, () => this.#first(options, false));
       // Without the signal: once an item is deleted, the caller must receive it.
-      if (await deletePair(this.client, kv)) return new Message(kv.value, kv.modRevision);
+      if (await deleteIfUnchanged(this.client, kv)) return new Message(kv.value, kv.modRevision);
     }
   }
 
@@ -79,27 +79,27 @@ export abstract class QueueItems {
    */
   async take(session: Session, options: WaitOptions = {}): Promise<TakenItem> {
     checkSession(session, 'take');
-    checkOptions(options, waitOptions, 'take');
+    validateOptions(options, waitOptionSchema, 'take');
     for (;;) {
-      const { signal, release } = either(options.signal, session.lost);
-      const kv = await withReason(signal, () => this.#first({ signal }, true)).finally(release);
+      const { signal, release } = combineAbortSignals(options.signal, session.lost);
+      const kv = await withAbortReason(signal, () => this.#first({ signal }, true)).finally(release);
       const name = kv.key.subarray(this.prefix.length);
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
       // A unique mark by which a retry recognises its own earlier write whose answer was lost.
       // Otherwise the item would stay with this session, and nobody would work on it.
-      const mark = `${uniqueName()}-${Math.random()}`;
-      const move = (): Promise<TxnAnswer> =>
+      const mark = `${uniqueTimestampName()}-${Math.random()}`;
+      const move = (): Promise<ClientTxnResponse> =>
         this.client
           .txn()
           .if(compare.modRevision(kv.key, '=', kv.modRevision))
           .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
           .else(op.get(taker))
           .commit()
-          .catch(leaseGone);
-      const { succeeded, header, responses } = await untilAnswered(move, session.lost);
+          .catch(rethrowAsLeaseExpired);
+      const { succeeded, header, responses } = await retryWriteUntilAcked(move, session.lost);
       const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
       if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) continue;
-      const mine = compare.createRevision(taker, '=', found?.createRevision ?? revisionOf({ header }));
+      const mine = compare.createRevision(taker, '=', found?.createRevision ?? responseRevision({ header }));
       return new TakenItem(kv.value, kv.modRevision, async (back) => {
         const ended = [op.delete(taken), op.delete(taker), ...(back ? [op.put(kv.key, kv.value)] : [])];
         const end = async (again: boolean): Promise<boolean> => {
@@ -112,7 +112,7 @@ export abstract class QueueItems {
           // this call.
           return outcome.succeeded || (again && !session.lost.aborted);
         };
-        if (!(await untilAnswered(end, session.lost))) throw new LeaseExpiredError('the item went back to the queue: its session was lost');
+        if (!(await retryWriteUntilAcked(end, session.lost))) throw new LeaseExpiredError('the item went back to the queue: its session was lost');
       });
     }
   }
@@ -132,16 +132,16 @@ export abstract class QueueItems {
       const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
       if (await this.#putBack(taken, takers)) continue;
       if (items[0] !== undefined) return items[0];
-      const changes: Change[] = [{ key: this.prefix, prefix: true, type: 'put' }];
+      const changes: KeyEventFilter[] = [{ key: this.prefix, prefix: true, type: 'put' }];
       if (withTaken) changes.push({ key: this.#taker, prefix: true, type: 'delete' });
-      await changed(this.client, changes, revisionOf({ header }), options);
+      await waitForKeyEvent(this.client, changes, responseRevision({ header }), options);
     }
   }
 
   /** Returns the items of readers that died to the queue. */
   async #putBack(taken: readonly KeyValue[], takers: readonly KeyValue[]): Promise<boolean> {
-    const alive = new Set(takers.map((kv) => latin1(kv.key.subarray(this.#taker.length))));
-    const left = taken.filter((kv) => !alive.has(latin1(kv.key.subarray(this.#taken.length))));
+    const alive = new Set(takers.map((kv) => bytesToLatin1(kv.key.subarray(this.#taker.length))));
+    const left = taken.filter((kv) => !alive.has(bytesToLatin1(kv.key.subarray(this.#taken.length))));
     for (const { key, modRevision } of left) {
       const kv = await this.client.getOne(key);
       if (kv?.modRevision !== modRevision) continue;

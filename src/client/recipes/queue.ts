@@ -4,9 +4,9 @@
  */
 import type { CallOptions } from '../../wire/channel.ts';
 import type { Bytes, Client } from '../client.ts';
-import { callOptions, checkOptions } from '../known-options.ts';
-import { createKey, keyUnder, uniqueName } from './keys.ts';
-import { QueueItems } from './queue-items.ts';
+import { callOptionSchema, validateOptions } from '../known-options.ts';
+import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
+import { QueueConsumer } from './queue-items.ts';
 
 /**
  * A first-in, first-out queue for several writers and readers.
@@ -16,14 +16,14 @@ import { QueueItems } from './queue-items.ts';
  *   const item = await queue.take(session); // waits for one
  *   await item.done(); // without it, the item comes back when the session ends
  */
-export class Queue extends QueueItems {
+export class Queue extends QueueConsumer {
   constructor(client: Client, name: Bytes) {
     super(client, name, 'MOD');
   }
 
   /** Adds an item at the end. */
   async enqueue(value: Bytes, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'enqueue');
-    while ((await createKey(this.client, keyUnder(this.prefix, uniqueName()), value, options)) === undefined);
+    validateOptions(options, callOptionSchema, 'enqueue');
+    while ((await createKeyIfAbsent(this.client, keyWithPrefix(this.prefix, uniqueTimestampName()), value, options)) === undefined);
   }
 }

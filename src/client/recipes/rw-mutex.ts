@@ -8,13 +8,13 @@
 import type { CallOptions } from '../../wire/channel.ts';
 import { type Bytes, compare } from '../client.ts';
 import { checkSession, type Session, type WaitOptions } from '../session.ts';
-import { mayStay, waitForOlder, withdraw } from '../turns.ts';
-import { callOptions, checkOptions, waitOptions } from '../known-options.ts';
+import { isRetryableDeleteError, waitForEarlierWaiters, leaveLockQueue } from '../turns.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { HeldKey } from '../held-key.ts';
-import { undoneWhenLate } from '../late-writes.ts';
-import { either } from '../signals.ts';
-import { createKey, keyUnder, uniqueName } from './keys.ts';
+import { LockKeyMonitor } from '../held-key.ts';
+import { withLateWriteCleanup } from '../late-writes.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 
 /**
  * A lock for many readers or one writer. Each object is one holder: to read several times at once,
@@ -23,12 +23,12 @@ import { createKey, keyUnder, uniqueName } from './keys.ts';
 export class RWMutex {
   readonly #session: Session;
   readonly #prefix: Uint8Array;
-  #held: HeldKey | undefined;
+  #held: LockKeyMonitor | undefined;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an RWMutex');
     this.#session = session;
-    this.#prefix = keyUnder(name, '/');
+    this.#prefix = keyWithPrefix(name, '/');
   }
 
   /** A fencing token that grows with each holder. 0 when not locked. */
@@ -57,16 +57,16 @@ export class RWMutex {
 
   /** Gives up the lock, as `Mutex.unlock` does. */
   async unlock(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'unlock');
+    validateOptions(options, callOptionSchema, 'unlock');
     const held = this.#held;
     if (held === undefined) return;
     try {
       await held.giveUp(() => this.#session.client.delete(held.key, options));
     } catch (error) {
-      if (!mayStay(error)) throw error;
+      if (!isRetryableDeleteError(error)) throw error;
       held.end();
       this.#held = undefined;
-      if (!(await withdraw(this.#session, held.key))) throw error;
+      if (!(await leaveLockQueue(this.#session, held.key))) throw error;
     }
     this.#held = undefined;
   }
@@ -77,23 +77,23 @@ export class RWMutex {
   }
 
   async #acquire(kind: string, before: string, options: WaitOptions): Promise<void> {
-    checkOptions(options, waitOptions, 'lock');
+    validateOptions(options, waitOptionSchema, 'lock');
     if (this.#held !== undefined) throw new Error('locked already: take another RWMutex');
     const { client, lost, lease } = this.#session;
-    const { signal, release } = either(options.signal, lost);
+    const { signal, release } = combineAbortSignals(options.signal, lost);
     signal.throwIfAborted();
-    let key = keyUnder(this.#prefix, kind + uniqueName());
+    let key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
     try {
       let revision: number | undefined;
-      while ((revision = await undoneWhenLate(this.#session, key, createKey(client, key, '', { lease, signal }))) === undefined)
-        key = keyUnder(this.#prefix, kind + uniqueName());
-      await waitForOlder(client, keyUnder(this.#prefix, before), revision, { signal });
+      while ((revision = await withLateWriteCleanup(this.#session, key, createKeyIfAbsent(client, key, '', { lease, signal }))) === undefined)
+        key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
+      await waitForEarlierWaiters(client, keyWithPrefix(this.#prefix, before), revision, { signal });
       // This holder's own key may have expired with its lease just before its turn. Then it does
       // not hold the lock.
       if ((await client.getOne(key, { signal }))?.createRevision !== revision) throw new LeaseExpiredError('session is expired');
-      this.#held = new HeldKey(this.#session, key, revision);
+      this.#held = new LockKeyMonitor(this.#session, key, revision);
     } catch (error) {
-      await withdraw(this.#session, key);
+      await leaveLockQueue(this.#session, key);
       signal.throwIfAborted();
       throw error;
     } finally {

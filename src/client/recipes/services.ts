@@ -5,21 +5,21 @@
  */
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
-import { callOptions, checkOptions, type Known, waitOptions } from '../known-options.ts';
+import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Session, type WaitOptions } from '../session.ts';
 import { sleep } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
-import { leavable } from '../leavable.ts';
-import { isOutage } from '../outage.ts';
-import { keepKey } from './keep-key.ts';
-import { keyUnder } from './keys.ts';
-import { revisionOf } from '../revision.ts';
+import { interruptibleGenerator } from '../leavable.ts';
+import { isClusterOutageError } from '../outage.ts';
+import { recreateKeyWhenDeleted } from './keep-key.ts';
+import { keyWithPrefix } from './keys.ts';
+import { responseRevision } from '../revision.ts';
 import type { View, ViewOptions } from '../view/view.ts';
 
 /** How long the endpoint of a dead process is still found, seconds. */
 const ttlSecondsDefault = 10;
 /** Pause before a lost registration is tried again, ms. */
-const againMs = 1000;
+const retryDelayMs = 1000;
 
 /** An address at which a service can be reached. */
 export interface ServiceEndpoint {
@@ -37,7 +37,7 @@ export interface RegistrationOptions extends WaitOptions {
   readonly ttlSeconds?: number | undefined;
 }
 
-const knownOptions = { ...waitOptions, metadata: true, ttlSeconds: true } as const satisfies Known<RegistrationOptions>;
+const knownOptions = { ...waitOptionSchema, metadata: true, ttlSeconds: true } as const satisfies OptionSchema<RegistrationOptions>;
 
 /** A registered endpoint. */
 export interface Registration {
@@ -56,19 +56,19 @@ export async function registerService(
   options: RegistrationOptions = {},
 ): Promise<Registration> {
   checkClient(client, 'registerService');
-  checkOptions(options, knownOptions, 'registerService');
+  validateOptions(options, knownOptions, 'registerService');
   for (const [what, text] of Object.entries({ service, address }))
     if (typeof text !== 'string' || text === '') throw new TypeError(`the ${what} must be a text that is not empty`);
-  const key = keyUnder(service, `/${address}`);
+  const key = keyWithPrefix(service, `/${address}`);
   const value = JSON.stringify({ Op: 0, Addr: address, Metadata: options.metadata ?? null });
   let revision = 0;
   const enter = async (signal: AbortSignal | undefined): Promise<Session> => {
     const session = await Session.create(client, { ttlSeconds: options.ttlSeconds ?? ttlSecondsDefault, signal });
     try {
-      revision = revisionOf(await client.put(key, value, { lease: session.lease, signal }));
+      revision = responseRevision(await client.put(key, value, { lease: session.lease, signal }));
       return session;
     } catch (error) {
-      await session.close({ timeoutMs: againMs }).catch(() => undefined);
+      await session.close({ timeoutMs: retryDelayMs }).catch(() => undefined);
       throw error;
     }
   };
@@ -76,12 +76,12 @@ export async function registerService(
   let session = await enter(options.signal);
   const stay = async (): Promise<void> => {
     while (!over.signal.aborted && !client.connection.closed) {
-      await keepKey(session, { key, value, revision }, over.signal);
+      await recreateKeyWhenDeleted(session, { key, value, revision }, over.signal);
       while (session.lost.aborted && !over.signal.aborted && !client.connection.closed) {
         try {
           session = await enter(over.signal);
         } catch {
-          await sleep(againMs, over.signal).catch(() => undefined);
+          await sleep(retryDelayMs, over.signal).catch(() => undefined);
         }
       }
     }
@@ -99,8 +99,8 @@ export async function registerService(
 /** The endpoints of a service, sorted by address. Keys with other content are ignored, as in Go. */
 export async function listService(client: Client, service: string, options: CallOptions = {}): Promise<ServiceEndpoint[]> {
   checkClient(client, 'listService');
-  checkOptions(options, callOptions, 'listService');
-  const { kvs } = await client.get(keyUnder(service, '/'), { ...options, prefix: true });
+  validateOptions(options, callOptionSchema, 'listService');
+  const { kvs } = await client.get(keyWithPrefix(service, '/'), { ...options, prefix: true });
   return kvs.flatMap(({ key, value }) => parseEndpoint(service, String(key), String(value)));
 }
 
@@ -110,14 +110,14 @@ export async function listService(client: Client, service: string, options: Call
  */
 export function watchService(client: Client, service: string, options: WaitOptions = {}): AsyncGenerator<ServiceEndpoint[], void, void> {
   checkClient(client, 'watchService');
-  checkOptions(options, waitOptions, 'watchService');
-  return leavable(options.signal, (signal) => follow(client, service, signal));
+  validateOptions(options, waitOptionSchema, 'watchService');
+  return interruptibleGenerator(options.signal, (signal) => follow(client, service, signal));
 }
 
 async function* follow(client: Client, service: string, signal: AbortSignal): AsyncGenerator<ServiceEndpoint[], void, void> {
   let refusal: Error | undefined;
   const onStale = (_: boolean, cause?: Error): void => {
-    if (!(cause instanceof EtcdError) || isOutage(cause)) return;
+    if (!(cause instanceof EtcdError) || isClusterOutageError(cause)) return;
     refusal = cause;
     view?.close();
   };
@@ -153,7 +153,7 @@ export interface Service {
  */
 export async function discoverService(client: Client, service: string, options: WaitOptions = {}): Promise<Service> {
   checkClient(client, 'discoverService');
-  checkOptions(options, waitOptions, 'discoverService');
+  validateOptions(options, waitOptionSchema, 'discoverService');
   let endpoints: readonly ServiceEndpoint[] | undefined;
   const view = await viewService(client, service, { signal: options.signal, onChange: () => (endpoints = undefined) });
   const current = (): readonly ServiceEndpoint[] => (endpoints ??= listEndpoints(view));
@@ -170,7 +170,7 @@ export async function discoverService(client: Client, service: string, options: 
 
 /** A key with other content has no endpoint, rather than its last valid one. */
 function viewService(client: Client, service: string, options: ViewOptions<ServiceEndpoint[]>): Promise<View<ServiceEndpoint[]>> {
-  return client.view(keyUnder(service, '/'), { ...options, parse: (text, key) => parseEndpoint(service, key, text) });
+  return client.view(keyWithPrefix(service, '/'), { ...options, parse: (text, key) => parseEndpoint(service, key, text) });
 }
 
 const listEndpoints = (view: View<ServiceEndpoint[]>): ServiceEndpoint[] => [...view].flatMap(([, endpoints]) => endpoints);

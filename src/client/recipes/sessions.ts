@@ -1,7 +1,7 @@
 /** The loop of the recipes that outlive their sessions. */
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { isOutage, pauseInOutage } from '../outage.ts';
+import { isClusterOutageError, sleepBeforeOutageRetry } from '../outage.ts';
 import { Session } from '../session.ts';
 
 const ttlSecondsDefault = 10;
@@ -17,28 +17,28 @@ export interface SessionLoopOptions {
 }
 
 /** `again`: with a new session. `error`: of the caller's own code, to be thrown whatever it is. */
-export type Outcome = 'done' | 'again' | { readonly error: unknown };
+export type SessionLoopOutcome = 'done' | 'again' | { readonly error: unknown };
 
 /**
  * Runs `work` with one session after another, until it is done, the signal fires or the client is closed. If `work` throws because of an
  * outage or a lost session, it runs again after a pause.
  */
-export async function withSessions(
+export async function runSessionLoop(
   client: Client,
   options: SessionLoopOptions,
-  work: (session: Session) => Promise<Outcome>,
+  work: (session: Session) => Promise<SessionLoopOutcome>,
 ): Promise<void> {
   const { signal, ttlSeconds = ttlSecondsDefault } = options;
   const isStopped = (): boolean => signal?.aborted === true || client.connection.closed;
   while (!isStopped()) {
-    let outcome: Outcome;
+    let outcome: SessionLoopOutcome;
     try {
       const session = await Session.create(client, { ttlSeconds, signal });
       outcome = await work(session).finally(() => session.close({ timeoutMs: closeMs }).catch(() => undefined));
     } catch (error) {
       if (isStopped()) return;
-      if (!isOutage(error) && !(error instanceof LeaseExpiredError)) throw error;
-      await pauseInOutage(signal);
+      if (!isClusterOutageError(error) && !(error instanceof LeaseExpiredError)) throw error;
+      await sleepBeforeOutageRetry(signal);
       continue;
     }
     if (outcome === 'done') return;

@@ -17,15 +17,15 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
 import { prefixEnd, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { bytes, checkClient, checkTtl, compare, op, type Bytes, type Client } from '../client.ts';
-import { callOptions, checkOptions, type Known, waitOptions } from '../known-options.ts';
+import { argumentToBytes, checkClient, checkTtl, compare, op, type Bytes, type Client } from '../client.ts';
+import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../session.ts';
 import { WatchCanceledError } from '../errors.ts';
-import { leavable } from '../leavable.ts';
-import { createKey, keyUnder, uniqueName, untilAnswered } from './keys.ts';
+import { interruptibleGenerator } from '../leavable.ts';
+import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName, retryWriteUntilAcked } from './keys.ts';
 import { Message } from './message.ts';
-import { despiteOutages, isUnreachable, pauseInOutage } from '../outage.ts';
-import { revisionOf } from '../revision.ts';
+import { retryWhileUnreachable, isUnreachableError, sleepBeforeOutageRetry } from '../outage.ts';
+import { responseRevision } from '../revision.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
 const trimBatch = 100;
@@ -39,7 +39,7 @@ export interface SubscribeOptions extends WaitOptions {
   readonly from?: 'now' | 'oldest' | undefined;
 }
 
-const subscribeOptions = { ...waitOptions, from: true } as const satisfies Known<SubscribeOptions>;
+const subscribeOptions = { ...waitOptionSchema, from: true } as const satisfies OptionSchema<SubscribeOptions>;
 
 /** Another process has subscribed with the same name, and continues where this one stopped. */
 export class SupersededError extends Error {
@@ -60,19 +60,19 @@ export class Topic {
   constructor(client: Client, name: Bytes) {
     checkClient(client, 'a Topic');
     this.#client = client;
-    this.#messages = keyUnder(name, '/messages/');
-    this.#positions = keyUnder(name, '/positions/');
+    this.#messages = keyWithPrefix(name, '/messages/');
+    this.#positions = keyWithPrefix(name, '/positions/');
   }
 
   /**
    * Publishes a message. @param options  `ttl`: seconds until the message is deleted, read or not
    */
   async publish(value: Bytes, options: CallOptions & { readonly ttl?: number | undefined } = {}): Promise<void> {
-    checkOptions(options, { ...callOptions, ttl: true }, 'publish');
+    validateOptions(options, { ...callOptionSchema, ttl: true }, 'publish');
     const { ttl, ...call } = options;
     if (ttl !== undefined) checkTtl(ttl);
     const lease = ttl === undefined ? undefined : (await this.#client.grantLease(ttl, undefined, call)).ID;
-    while ((await createKey(this.#client, keyUnder(this.#messages, uniqueName()), value, { ...call, lease })) === undefined);
+    while ((await createKeyIfAbsent(this.#client, keyWithPrefix(this.#messages, uniqueTimestampName()), value, { ...call, lease })) === undefined);
   }
 
   /**
@@ -81,14 +81,14 @@ export class Topic {
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {
-    checkOptions(options, subscribeOptions, 'subscribe');
+    validateOptions(options, subscribeOptions, 'subscribe');
     if (typeof subscriber !== 'string' || subscriber === '') throw new TypeError('a subscriber needs a name');
-    return leavable(options.signal, (signal) => this.#follow(subscriber, options.from ?? 'now', signal));
+    return interruptibleGenerator(options.signal, (signal) => this.#follow(subscriber, options.from ?? 'now', signal));
   }
 
   async *#follow(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): AsyncGenerator<Message, void, void> {
     const stopped = (): boolean => signal.aborted;
-    let position: Position | undefined;
+    let position: SubscriberPosition | undefined;
     while (!stopped()) {
       try {
         position ??= await this.#position(subscriber, from, signal);
@@ -102,8 +102,8 @@ export class Topic {
         return;
       } catch (error) {
         if (stopped()) return;
-        if (position !== undefined && isUnreachable(error)) {
-          await pauseInOutage(signal);
+        if (position !== undefined && isUnreachableError(error)) {
+          await sleepBeforeOutageRetry(signal);
           continue;
         }
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
@@ -118,8 +118,8 @@ export class Topic {
 
   /** Removes a subscriber, so that `trim` no longer waits for it. */
   async unsubscribe(subscriber: string, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptions, 'unsubscribe');
-    await this.#client.delete(keyUnder(this.#positions, subscriber), options);
+    validateOptions(options, callOptionSchema, 'unsubscribe');
+    await this.#client.delete(keyWithPrefix(this.#positions, subscriber), options);
   }
 
   /**
@@ -127,7 +127,7 @@ export class Topic {
    * @returns their number
    */
   async trim(options: CallOptions = {}): Promise<number> {
-    checkOptions(options, callOptions, 'trim');
+    validateOptions(options, callOptionSchema, 'trim');
     const { kvs } = await this.#client.get(this.#positions, { ...options, prefix: true });
     if (kvs.length === 0) return 0;
     const behind = Math.min(...kvs.map((kv) => Number(utf8Text(kv.value))));
@@ -149,20 +149,20 @@ export class Topic {
   #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
     const sort = { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD };
     const range = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), minModRevision: revision + 1, ...sort };
-    return despiteOutages(() => this.#client.call(rpc.KV.range, range, { signal }), signal);
+    return retryWhileUnreachable(() => this.#client.call(rpc.KV.range, range, { signal }), signal);
   }
 
   /**
    * Takes over the subscriber's position. A new subscriber gets one now, so that it misses no later
    * message.
    */
-  async #position(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): Promise<Position> {
-    const key = bytes(keyUnder(this.#positions, subscriber));
+  async #position(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): Promise<SubscriberPosition> {
+    const key = argumentToBytes(keyWithPrefix(this.#positions, subscriber));
     for (;;) {
       const { kvs, header } = await this.#client.get(key, { signal });
-      const start = from === 'oldest' ? 0 : revisionOf({ header });
+      const start = from === 'oldest' ? 0 : responseRevision({ header });
       const revision = kvs[0] === undefined ? start : Number(utf8Text(kvs[0].value));
-      const position = new Position(this.#client, key, revision, kvs[0]?.modRevision ?? 0, signal);
+      const position = new SubscriberPosition(this.#client, key, revision, kvs[0]?.modRevision ?? 0, signal);
       if (await position.write(revision)) return position;
     }
   }
@@ -172,7 +172,7 @@ export class Topic {
  * Yields messages, and moves the position past each one that was processed. Restored or copied
  * messages can share a revision: the position passes it only after the last of them.
  */
-async function* deliver(kvs: readonly KeyValue[], position: Position, signal: AbortSignal): AsyncGenerator<Message, void, void> {
+async function* deliver(kvs: readonly KeyValue[], position: SubscriberPosition, signal: AbortSignal): AsyncGenerator<Message, void, void> {
   for (const [i, kv] of kvs.entries()) {
     if (signal.aborted) return;
     yield new Message(kv.value, kv.modRevision);
@@ -181,7 +181,7 @@ async function* deliver(kvs: readonly KeyValue[], position: Position, signal: Ab
 }
 
 /** A subscriber's position. It is written only if no other process has written it since. */
-class Position {
+class SubscriberPosition {
   revision: number;
   readonly #client: Client;
   readonly #key: Uint8Array;
@@ -205,18 +205,18 @@ class Position {
         .then(op.put(this.#key, value))
         .else(op.get(this.#key))
         .commit();
-      if (succeeded) return revisionOf({ header });
+      if (succeeded) return responseRevision({ header });
       // An earlier attempt whose answer was lost may have written it.
       const now = responses[0]?.responseRange?.kvs[0];
       return again && now !== undefined && utf8Text(now.value) === value ? now.modRevision : undefined;
     };
-    const written = await untilAnswered(send, this.#signal);
+    const written = await retryWriteUntilAcked(send, this.#signal);
     if (written !== undefined) this.#written = written;
     return written !== undefined;
   }
 
   async move(revision: number): Promise<void> {
-    if (!(await despiteOutages(() => this.write(revision), this.#signal)))
+    if (!(await retryWhileUnreachable(() => this.write(revision), this.#signal)))
       throw new SupersededError('another process has subscribed by this name, or it was unsubscribed');
     this.revision = revision;
   }

@@ -16,18 +16,18 @@ export interface KeyChange<T> {
 }
 
 /** What to do with one key. `stored` has the value's bytes as latin1. */
-export type Update<T> =
+export type ViewKeyUpdate<T> =
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'put'; readonly key: string; readonly stored: string; readonly value: T }
   | { readonly kind: 'invalid'; readonly key: string; readonly stored: string; readonly error: InvalidValueError };
 
 /** A key as text. In a key that is not UTF-8, each byte above 127 becomes a lone surrogate, so that different keys stay different. */
-export function decodeKey(key: Buffer): string {
+export function decodeKeyLossless(key: Buffer): string {
   if (isUtf8(key)) return key.toString();
   return key.toString('latin1').replace(/[\x80-\xff]/g, (c) => String.fromCharCode(0xdc00 + c.charCodeAt(0)));
 }
 
-export class Contents<T> {
+export class ViewContents<T> {
   /** Every key of the prefix, with its value's bytes as latin1. */
   readonly stored = new Map<string, string>();
   /** The last valid value of each key that has had one. */
@@ -46,11 +46,11 @@ export class Contents<T> {
   }
 
   /** Undefined if the key already has these bytes. Never throws or rejects. */
-  parse(key: string, bytes: Buffer): Update<T> | Promise<Update<T>> | undefined {
+  parse(key: string, bytes: Buffer): ViewKeyUpdate<T> | Promise<ViewKeyUpdate<T>> | undefined {
     const stored = bytes.toString('latin1');
     if (this.stored.get(key) === stored) return undefined;
-    const valid = (value: T): Update<T> => ({ kind: 'put', key, stored, value });
-    const invalid = (cause: unknown): Update<T> => ({ kind: 'invalid', key, stored, error: new InvalidValueError(key, cause) });
+    const valid = (value: T): ViewKeyUpdate<T> => ({ kind: 'put', key, stored, value });
+    const invalid = (cause: unknown): ViewKeyUpdate<T> => ({ kind: 'invalid', key, stored, error: new InvalidValueError(key, cause) });
     try {
       const value = this.#parse(bytes.toString(), key, bytes);
       return isPromise(value) ? value.then(valid, invalid) : valid(value);
@@ -60,7 +60,7 @@ export class Contents<T> {
   }
 
   /** Returns the changes that readers can see, and the values that were rejected. */
-  apply(updates: readonly Update<T>[]): { readonly changes: KeyChange<T>[]; readonly rejected: InvalidValueError[] } {
+  apply(updates: readonly ViewKeyUpdate<T>[]): { readonly changes: KeyChange<T>[]; readonly rejected: InvalidValueError[] } {
     const changes: KeyChange<T>[] = [];
     const rejected: InvalidValueError[] = [];
     for (const update of updates) {

@@ -14,12 +14,12 @@
 import { KV } from '../../api/gen/methods.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
 import { keyAfter } from '../../base/bytes.ts';
-import type { Event, GetAnswer } from '../answers.ts';
+import type { Event, ClientGetResponse } from '../answers.ts';
 import { sleep } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
 import type { CallLayer } from '../layer.ts';
 import type { Watcher } from '../watch.ts';
-import { type Contents, decodeKey, type Update } from './contents.ts';
+import { type ViewContents, decodeKeyLossless, type ViewKeyUpdate } from './contents.ts';
 import { isPromise } from './parse.ts';
 
 /** Keys per page. Parsing a page takes a few milliseconds. */
@@ -43,20 +43,20 @@ export interface ViewSource {
   watchRange(range: KeyRange, options: { readonly startRevision: number; readonly signal: AbortSignal }): Watcher;
 }
 
-export interface FollowerEvents<T> {
+export interface ViewSyncCallbacks<T> {
   /** Applies the updates, which lead to `revision`. Without updates, only the revision moves. */
-  advance(updates: readonly Update<T>[], revision: number): void;
+  advance(updates: readonly ViewKeyUpdate<T>[], revision: number): void;
   setStale(stale: boolean, cause?: Error): void;
   /** Whether somebody waits for a later revision. */
   isAwaited(): boolean;
 }
 
-export class Follower<T> {
+export class ViewSynchronizer<T> {
   revision = 0;
   readonly #source: ViewSource;
   readonly #range: KeyRange;
-  readonly #contents: Contents<T>;
-  readonly #events: FollowerEvents<T>;
+  readonly #contents: ViewContents<T>;
+  readonly #events: ViewSyncCallbacks<T>;
   readonly #signal: AbortSignal;
   /** Undefined while the prefix is read. */
   #watcher: Watcher | undefined;
@@ -66,7 +66,7 @@ export class Follower<T> {
   #currentAt = 0;
   #isChecking = false;
 
-  constructor(source: ViewSource, range: KeyRange, contents: Contents<T>, events: FollowerEvents<T>, signal: AbortSignal) {
+  constructor(source: ViewSource, range: KeyRange, contents: ViewContents<T>, events: ViewSyncCallbacks<T>, signal: AbortSignal) {
     this.#source = source;
     this.#range = range;
     this.#contents = contents;
@@ -92,19 +92,19 @@ export class Follower<T> {
   async follow(): Promise<void> {
     let pause = pauseMs;
     let next: 'watch' | 'resume' | 'load' = 'watch';
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       const began = performance.now();
       try {
         if (next === 'resume' && !(await this.#tryResume())) next = 'load';
         if (next === 'load') await this.load();
         next = 'load';
         if ((await this.#applyWatch()) === 'interrupted') next = 'resume';
-        if (!this.#isOver) this.#events.setStale(true);
+        if (!this.#isStopped) this.#events.setStale(true);
       } catch (error) {
-        if (!this.#isOver) this.#events.setStale(true, error as Error);
+        if (!this.#isStopped) this.#events.setStale(true, error as Error);
       }
       pause = performance.now() - began > pauseMsMax ? pauseMs : Math.min(2 * pause, pauseMsMax);
-      if (!this.#isOver) await sleep(pause, this.#signal).catch(() => undefined);
+      if (!this.#isStopped) await sleep(pause, this.#signal).catch(() => undefined);
     }
   }
 
@@ -126,12 +126,12 @@ export class Follower<T> {
     this.#isChecking = false;
   }
 
-  get #isOver(): boolean {
+  get #isStopped(): boolean {
     return this.#signal.aborted || this.#source.connection.closed;
   }
 
   get #needsCheck(): boolean {
-    if (this.#isOver || this.#watcher === undefined || this.#currentAt === Infinity) return false;
+    if (this.#isStopped || this.#watcher === undefined || this.#currentAt === Infinity) return false;
     return this.revision < this.#currentAt || this.#events.isAwaited();
   }
 
@@ -139,7 +139,7 @@ export class Follower<T> {
   async #tryResume(): Promise<boolean> {
     let newest = 0;
     for (const modRevision of this.#modRevisions.values()) newest = Math.max(newest, modRevision);
-    let answer: GetAnswer;
+    let answer: ClientGetResponse;
     try {
       answer = await this.#read({ revision: this.revision, minModRevision: newest, limit: pageKeys });
     } catch (error) {
@@ -148,8 +148,8 @@ export class Follower<T> {
     }
     const { kvs, count, header } = answer;
     const { stored } = this.#contents;
-    const isKnown = ({ key, value, modRevision }: GetAnswer['kvs'][number]): boolean =>
-      this.#modRevisions.get(decodeKey(key)) === modRevision && stored.get(decodeKey(key)) === value.toString('latin1');
+    const isKnown = ({ key, value, modRevision }: ClientGetResponse['kvs'][number]): boolean =>
+      this.#modRevisions.get(decodeKeyLossless(key)) === modRevision && stored.get(decodeKeyLossless(key)) === value.toString('latin1');
     if (count !== stored.size || (count > 0 && kvs.length === 0) || !kvs.every(isKnown)) return false;
     this.#currentAt = header.revision;
     this.#advance([], this.revision);
@@ -167,15 +167,15 @@ export class Follower<T> {
     return isEqual ? 'equal' : 'behind';
   }
 
-  async #readAll(): Promise<{ readonly updates: Update<T>[]; readonly modRevisions: Map<string, number>; readonly revision: number }> {
-    const updates: Update<T>[] = [];
+  async #readAll(): Promise<{ readonly updates: ViewKeyUpdate<T>[]; readonly modRevisions: Map<string, number>; readonly revision: number }> {
+    const updates: ViewKeyUpdate<T>[] = [];
     const modRevisions = new Map<string, number>();
     let revision = 0;
     for (let key: Uint8Array | undefined = this.#range.key; key !== undefined;) {
-      const { kvs, more, header }: GetAnswer = await this.#read({ key, revision, limit: pageKeys });
+      const { kvs, more, header }: ClientGetResponse = await this.#read({ key, revision, limit: pageKeys });
       revision ||= header.revision;
       for (const kv of kvs) {
-        const name = decodeKey(kv.key);
+        const name = decodeKeyLossless(kv.key);
         modRevisions.set(name, kv.modRevision);
         const update = this.#contents.parse(name, kv.value);
         if (update !== undefined) updates.push(isPromise(update) ? await update : update);
@@ -187,9 +187,9 @@ export class Follower<T> {
     return { updates, modRevisions, revision };
   }
 
-  #read(request: object): Promise<GetAnswer> {
+  #read(request: object): Promise<ClientGetResponse> {
     const options = { signal: this.#signal, metadata: requireLeader };
-    return this.#source.connection.call(KV.range, { ...this.#range, ...request }, options) as Promise<GetAnswer>;
+    return this.#source.connection.call(KV.range, { ...this.#range, ...request }, options) as Promise<ClientGetResponse>;
   }
 
   /** Resolves when the watch is cancelled, or has lost its stream. @throws why it failed */
@@ -213,9 +213,9 @@ export class Follower<T> {
 
   /** @param events  whole revisions, in order */
   async #applyEvents(events: readonly Event[]): Promise<void> {
-    let updates: Update<T>[] = [];
+    let updates: ViewKeyUpdate<T>[] = [];
     for (const [i, { type, kv }] of events.entries()) {
-      const key = decodeKey(kv.key);
+      const key = decodeKeyLossless(kv.key);
       if (type === EventType.DELETE) this.#modRevisions.delete(key);
       else this.#modRevisions.set(key, kv.modRevision);
       const update = type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
@@ -227,7 +227,7 @@ export class Follower<T> {
     }
   }
 
-  #advance(updates: readonly Update<T>[], revision: number): void {
+  #advance(updates: readonly ViewKeyUpdate<T>[], revision: number): void {
     if (this.#signal.aborted) return;
     this.revision = revision;
     this.#events.advance(updates, revision);

@@ -40,7 +40,7 @@ export class InvalidValueError extends Error {
 }
 
 /** A parse function that reads JSON and validates it. It throws the schema's issues. */
-export function parseWith<T>(schema: StandardSchema<T>): ParseValue<T> {
+export function createSchemaParser<T>(schema: StandardSchema<T>): ParseValue<T> {
   const standard = (schema as Partial<StandardSchema<T>> | null)?.['~standard'];
   if (typeof standard?.validate !== 'function')
     throw new TypeError('the schema must implement Standard Schema, as those of zod, valibot and arktype do; pass a function as parse');

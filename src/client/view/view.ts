@@ -1,12 +1,12 @@
 /** A live, typed copy of a prefix. `follower.ts` keeps it current. */
 import { RpcError } from '../../api/status.ts';
-import { closedStatus } from '../../wire/channel-options.ts';
-import { checkOptions, type Known, waitOptions } from '../known-options.ts';
-import { leavable } from '../leavable.ts';
-import { allowMany, either } from '../signals.ts';
-import { Contents, type KeyChange, type Update } from './contents.ts';
-import { Follower, type KeyRange, type ViewSource } from './follower.ts';
-import { type InvalidValueError, type ParseValue, parseWith, type StandardSchema } from './parse.ts';
+import { channelClosedStatus } from '../../wire/channel-options.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { interruptibleGenerator } from '../leavable.ts';
+import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
+import { ViewContents, type KeyChange, type ViewKeyUpdate } from './contents.ts';
+import { ViewSynchronizer, type KeyRange, type ViewSource } from './follower.ts';
+import { type InvalidValueError, type ParseValue, createSchemaParser, type StandardSchema } from './parse.ts';
 
 /** How a view reads its values, and whom it notifies. Without `schema` and `parse`, values are text. */
 export interface ViewOptions<T> {
@@ -25,13 +25,13 @@ export interface ViewOptions<T> {
 }
 
 const knownOptions = {
-  ...waitOptions,
+  ...waitOptionSchema,
   schema: true,
   parse: 'function',
   onChange: 'function',
   onInvalid: 'function',
   onStale: 'function',
-} as const satisfies Known<ViewOptions<unknown>>;
+} as const satisfies OptionSchema<ViewOptions<unknown>>;
 
 /** One or more whole transactions, as they changed a view. */
 export interface ViewChange<T> {
@@ -51,8 +51,8 @@ export interface ViewChange<T> {
  */
 export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<ViewChange<T>> {
   readonly #options: ViewOptions<T>;
-  readonly #contents: Contents<T>;
-  readonly #follower: Follower<T>;
+  readonly #contents: ViewContents<T>;
+  readonly #synchronizer: ViewSynchronizer<T>;
   readonly #closed = new AbortController();
   readonly #releaseSignal: () => void;
   /** Called after each advance and at the close: one for each waiting call and each iteration. */
@@ -64,25 +64,25 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   private constructor(source: ViewSource, range: KeyRange, options: ViewOptions<T>) {
     const { schema, parse = (text) => text as T } = options;
     this.#options = options;
-    this.#contents = new Contents(schema === undefined ? parse : parseWith(schema));
-    const { signal, release } = either(options.signal, this.#closed.signal);
-    allowMany(signal);
+    this.#contents = new ViewContents(schema === undefined ? parse : createSchemaParser(schema));
+    const { signal, release } = combineAbortSignals(options.signal, this.#closed.signal);
+    allowManyAbortListeners(signal);
     this.#releaseSignal = release;
     const events = {
-      advance: (updates: readonly Update<T>[], revision: number) => this.#advance(updates, revision),
+      advance: (updates: readonly ViewKeyUpdate<T>[], revision: number) => this.#advance(updates, revision),
       setStale: (stale: boolean, cause?: Error) => this.#setStale(stale, cause),
       isAwaited: () => this.#waiters > 0,
     };
-    this.#follower = new Follower(source, range, this.#contents, events, signal);
+    this.#synchronizer = new ViewSynchronizer(source, range, this.#contents, events, signal);
   }
 
   /** Called by `Client.view`. @internal */
   static async open<T>(source: ViewSource, range: KeyRange, options: ViewOptions<T>): Promise<View<T>> {
-    checkOptions(options, knownOptions, 'view');
+    validateOptions(options, knownOptions, 'view');
     if (options.schema !== undefined && options.parse !== undefined) throw new TypeError('a view has either a schema or a parse function');
     const view = new View(source, range, options);
     try {
-      await view.#follower.load();
+      await view.#synchronizer.load();
       options.signal?.throwIfAborted();
     } catch (error) {
       view.close();
@@ -90,13 +90,13 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
       throw error;
     }
     view.#isLoaded = true;
-    void view.#follower.follow().then(() => view.close());
+    void view.#synchronizer.follow().then(() => view.close());
     return view;
   }
 
   /** The revision that the view shows. */
   get revision(): number {
-    return this.#follower.revision;
+    return this.#synchronizer.revision;
   }
 
   /** Whether the view may lack changes: from the loss of its connection until it has caught up, and after `close`. */
@@ -135,14 +135,14 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    */
   async waitFor(revision: number, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
     if (!Number.isSafeInteger(revision)) throw new TypeError(`the revision must be a whole number, not ${String(revision)}`);
-    checkOptions(options, waitOptions, 'waitFor');
+    validateOptions(options, waitOptionSchema, 'waitFor');
     if (this.revision >= revision) return;
     this.#waiters++;
-    void this.#follower.check();
+    void this.#synchronizer.check();
     await this.#until(() => this.revision >= revision, options.signal).finally(() => this.#waiters--);
     if (this.revision >= revision) return;
     options.signal?.throwIfAborted();
-    throw new RpcError({ ...closedStatus, message: 'the view is closed' });
+    throw new RpcError({ ...channelClosedStatus, message: 'the view is closed' });
   }
 
   /**
@@ -158,7 +158,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
         else pending.set(change.key, { ...change, previous });
       }
     };
-    return leavable(undefined, (left) => {
+    return interruptibleGenerator(undefined, (left) => {
       this.#subscribers.add(merge);
       left.addEventListener('abort', () => this.#subscribers.delete(merge));
       return this.#drain(pending, left);
@@ -200,13 +200,13 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
         resolve();
       };
       this.#subscribers.add(check);
-      if (signal !== undefined) allowMany(signal);
+      if (signal !== undefined) allowManyAbortListeners(signal);
       signal?.addEventListener('abort', check);
       check();
     });
   }
 
-  #advance(updates: readonly Update<T>[], revision: number): void {
+  #advance(updates: readonly ViewKeyUpdate<T>[], revision: number): void {
     const { changes, rejected } = this.#contents.apply(updates);
     const { onChange, onInvalid = (error) => process.emitWarning(error) } = this.#options;
     for (const notify of this.#subscribers) notify(changes);

@@ -1,15 +1,15 @@
 import { Auth } from '../../api/gen/methods.ts';
-import { reasonIn } from '../../client/portions.ts';
-import { guardFlags, mayProceed } from '../cli/confirm.ts';
-import { badArgs } from '../process/exit.ts';
-import { stdout } from '../process/output.ts';
+import { findEtcdErrorName } from '../../client/portions.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { badArgsError } from '../process/exit.ts';
+import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
-function noArguments(name: string, args: readonly string[]): void {
-  if (args.length > 0) throw badArgs(`auth ${name} command does not accept any arguments`);
+function requireNoArguments(name: string, args: readonly string[]): void {
+  if (args.length > 0) throw badArgsError(`auth ${name} command does not accept any arguments`);
 }
 
-export const auth: CommandSpec = {
+export const authCommand: CommandSpec = {
   name: 'auth',
   group: 'Authentication commands',
   summary: 'Turn authentication on and off',
@@ -24,12 +24,12 @@ export const auth: CommandSpec = {
         { command: 'auth disable --user=root:secret', about: 'as root' },
         { command: 'auth disable --cert=root.pem --key=root-key.pem --cacert=ca.pem', about: "as root by a certificate's name" },
       ],
-      flags: [...guardFlags],
+      flags: [...confirmationFlags],
       async run(inv) {
-        noArguments('disable', inv.args);
-        if (!(await mayProceed(inv, () => Promise.resolve({ deed: 'let everyone read and write every key' })))) return;
+        requireNoArguments('disable', inv.args);
+        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'let everyone read and write every key' })))) return;
         await inv.call(Auth.authDisable, {});
-        stdout('Authentication Disabled\n');
+        writeStdout('Authentication Disabled\n');
       },
     },
     {
@@ -41,19 +41,19 @@ export const auth: CommandSpec = {
         { command: 'auth enable', about: 'after `user add root`' },
         { command: 'auth enable --user=root:secret', about: 'when it may be on already' },
       ],
-      flags: [...guardFlags],
+      flags: [...confirmationFlags],
       async run(inv) {
-        noArguments('enable', inv.args);
-        if (!(await mayProceed(inv, () => Promise.resolve({ deed: 'refuse every call without a user' })))) return;
+        requireNoArguments('enable', inv.args);
+        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'refuse every call without a user' })))) return;
         try {
           await inv.call(Auth.authEnable, {});
         } catch (error) {
-          if (reasonIn(error) !== 'rootRoleNotExist') throw error;
-          await inv.call(Auth.roleAdd, { name: 'root' }).catch(tolerate('roleAlreadyExist'));
+          if (findEtcdErrorName(error) !== 'rootRoleNotExist') throw error;
+          await inv.call(Auth.roleAdd, { name: 'root' }).catch(ignoreErrorReason('roleAlreadyExist'));
           await inv.call(Auth.userGrantRole, { user: 'root', role: 'root' });
           await inv.call(Auth.authEnable, {});
         }
-        stdout('Authentication Enabled\n');
+        writeStdout('Authentication Enabled\n');
       },
     },
     {
@@ -66,16 +66,16 @@ export const auth: CommandSpec = {
         { command: 'auth status -w json', about: 'as JSON' },
       ],
       async run(inv) {
-        noArguments('status', inv.args);
+        requireNoArguments('status', inv.args);
         inv.print('authStatus', await inv.call(Auth.authStatus, {}));
       },
     },
   ],
 };
 
-function tolerate(reason: string): (error: unknown) => undefined {
+function ignoreErrorReason(reason: string): (error: unknown) => undefined {
   return (error) => {
-    if (reasonIn(error) === reason) return undefined;
+    if (findEtcdErrorName(error) === reason) return undefined;
     throw error;
   };
 }

@@ -1,38 +1,38 @@
 import { resolve } from 'node:path';
-import { type Context, contextFlags, type Contexts, changeContexts, readContexts } from '../cli/contexts.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { type CliContext, contextFlags, type CliContextsConfig, updateContextsFile, readContexts } from '../cli/contexts.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr, stdout } from '../process/output.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
 
 /** Names appear in questions and are used as file names. */
-const nameForm = /^[\p{L}\p{N}][\p{L}\p{N}_.@-]{0,63}$/u;
+const contextNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}_.@-]{0,63}$/u;
 const pathFlags = new Set(['cacert', 'cert', 'key', 'password-file']);
 
-function nameOf(inv: Invocation): string {
+function parseContextName(inv: CommandInvocation): string {
   const name = inv.onlyArg(`context ${inv.path.spec.name} command needs one name`);
   return name;
 }
 
-function known(contexts: Contexts, name: string): Context {
+function requireContext(contexts: CliContextsConfig, name: string): CliContext {
   const context = contexts.all.get(name);
-  if (context === undefined) throw badArgs(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
+  if (context === undefined) throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
   return context;
 }
 
-async function forget(inv: Invocation, name: string): Promise<void> {
-  const { forgetToken } = await import('../cli/login.ts');
-  forgetToken(name, inv.program.env);
+async function forget(inv: CommandInvocation, name: string): Promise<void> {
+  const { deleteContextToken } = await import('../cli/login.ts');
+  deleteContextToken(name, inv.program.env);
 }
 
 /**
  * The flags of this command line that a context may contain.
  * @throws CommandError for a password, which must not be stored
  */
-function givenFlags(inv: Invocation): Map<string, string> {
+function givenFlags(inv: CommandInvocation): Map<string, string> {
   const { flags } = inv;
   if (flags.given('password') || flags.string('user').includes(':'))
-    throw badArgs('a context keeps no password: --password-file or --password-command say where it is, and without them it is asked for');
+    throw badArgsError('a context keeps no password: --password-file or --password-command say where it is, and without them it is asked for');
   const kept = new Map<string, string>();
   for (const name of contextFlags)
     if (flags.given(name)) {
@@ -60,15 +60,15 @@ const add: CommandSpec = {
   ],
   flags: [{ name: 'protected', type: 'bool', usage: 'ask before large changes' }],
   async run(inv) {
-    const name = nameOf(inv);
-    if (!nameForm.test(name)) throw badArgs('the name of a context is up to 64 letters, digits, and signs of _ . @ -');
+    const name = parseContextName(inv);
+    if (!contextNamePattern.test(name)) throw badArgsError('the name of a context is up to 64 letters, digits, and signs of _ . @ -');
     const kept = givenFlags(inv);
-    if (!kept.has('endpoints') && !kept.has('discovery-srv')) throw badArgs('say where the cluster is: --endpoints or --discovery-srv');
+    if (!kept.has('endpoints') && !kept.has('discovery-srv')) throw badArgsError('say where the cluster is: --endpoints or --discovery-srv');
     const { env } = inv.program;
     const added = { name, protected: inv.flags.bool('protected'), flags: kept };
-    const before = await changeContexts(env, ({ current, all }) => ({ current: current ?? name, all: new Map(all).set(name, added) }));
+    const before = await updateContextsFile(env, ({ current, all }) => ({ current: current ?? name, all: new Map(all).set(name, added) }));
     await forget(inv, name);
-    if (before.current === undefined) stderr(`context ${name} is in use\n`);
+    if (before.current === undefined) writeStderr(`context ${name} is in use\n`);
   },
 };
 
@@ -83,8 +83,8 @@ const use: CommandSpec = {
   ],
   complete: ['contexts'],
   async run(inv) {
-    await changeContexts(inv.program.env, (before) => {
-      const current = inv.args.length === 0 ? undefined : known(before, nameOf(inv)).name;
+    await updateContextsFile(inv.program.env, (before) => {
+      const current = inv.args.length === 0 ? undefined : requireContext(before, parseContextName(inv)).name;
       return { ...before, current };
     });
   },
@@ -100,11 +100,11 @@ const list: CommandSpec = {
     { command: "context list | grep '^\\*'", about: 'the one in use' },
   ],
   run(inv) {
-    if (inv.args.length > 0) throw badArgs('context list command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('context list command accepts no arguments');
     const { current, all } = readContexts(inv.program.env);
     for (const { name, flags, protected: guarded } of all.values()) {
       const where = flags.get('endpoints') ?? flags.get('discovery-srv') ?? '';
-      stdout(`${name === current ? '*' : ' '} ${name}\t${where}${guarded ? '\tprotected' : ''}\n`);
+      writeStdout(`${name === current ? '*' : ' '} ${name}\t${where}${guarded ? '\tprotected' : ''}\n`);
     }
   },
 };
@@ -121,11 +121,11 @@ const show: CommandSpec = {
   complete: ['contexts'],
   run(inv) {
     const contexts = readContexts(inv.program.env);
-    const name = inv.args.length === 0 ? contexts.current : nameOf(inv);
+    const name = inv.args.length === 0 ? contexts.current : parseContextName(inv);
     if (name === undefined) throw new CommandError(ExitCode.Error, 'no context is in use');
-    const context = known(contexts, name);
+    const context = requireContext(contexts, name);
     const lines = [...context.flags].map(([flag, value]) => `--${flag}=${value}\n`);
-    stdout(`${lines.join('')}${context.protected ? '--protected\n' : ''}`);
+    writeStdout(`${lines.join('')}${context.protected ? '--protected\n' : ''}`);
   },
 };
 
@@ -141,17 +141,17 @@ const remove: CommandSpec = {
   complete: ['contexts'],
   async run(inv) {
     const { env } = inv.program;
-    const name = nameOf(inv);
-    await changeContexts(env, (before) => {
+    const name = parseContextName(inv);
+    await updateContextsFile(env, (before) => {
       const all = new Map(before.all);
-      all.delete(known(before, name).name);
+      all.delete(requireContext(before, name).name);
       return { current: before.current === name ? undefined : before.current, all };
     });
     await forget(inv, name);
   },
 };
 
-export const context: CommandSpec = {
+export const contextCommand: CommandSpec = {
   name: 'context',
   group: 'Utility commands',
   tsetcdOnly: true,

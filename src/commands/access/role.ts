@@ -1,12 +1,12 @@
 import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import { Auth } from '../../api/gen/methods.ts';
-import { isOpenEnd, prefixEnd } from '../../base/bytes.ts';
-import { guardFlags, mayDo, mayProceed, type Outlook } from '../cli/confirm.ts';
-import { badArgs } from '../process/exit.ts';
-import type { Flags } from '../cli/flags.ts';
-import { told } from '../printers/kinds.ts';
+import { isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
+import { confirmationFlags, confirmAction, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { badArgsError } from '../process/exit.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import { responseWithMessage } from '../printers/kinds.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { toBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../text/quote.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,
@@ -20,26 +20,26 @@ const spanFlags: readonly FlagSpec[] = [
 ];
 
 /** The key range of a permission. @throws CommandError */
-function permissionRange(flags: Flags, keyText: string, endText: string | undefined): { key: Uint8Array; rangeEnd: Uint8Array } {
+function permissionRange(flags: ParsedFlags, keyText: string, endText: string | undefined): { key: Uint8Array; rangeEnd: Uint8Array } {
   const prefix = flags.bool('prefix');
   const fromKey = flags.bool('from-key');
   if (endText !== undefined) {
-    if (prefix) throw badArgs('unexpected endkey argument with --prefix flag');
-    if (fromKey) throw badArgs('unexpected endkey argument with --from-key flag');
+    if (prefix) throw badArgsError('unexpected endkey argument with --prefix flag');
+    if (fromKey) throw badArgsError('unexpected endkey argument with --from-key flag');
   }
-  if (prefix && fromKey) throw badArgs('--from-key and --prefix flags are mutually exclusive');
+  if (prefix && fromKey) throw badArgsError('--from-key and --prefix flags are mutually exclusive');
   // An empty key cannot be stored, so it means the smallest one, and with a flag every key. As in
   // etcdctl, a range end is then ignored.
   if (keyText === '') return { key: new Uint8Array(1), rangeEnd: new Uint8Array(prefix || fromKey ? 1 : 0) };
-  const key = toBytes(keyText);
+  const key = argumentToBytes(keyText);
   if (prefix) return { key, rangeEnd: prefixEnd(key) };
   if (fromKey) return { key, rangeEnd: new Uint8Array(1) };
-  return { key, rangeEnd: endText === undefined ? new Uint8Array(0) : toBytes(endText) };
+  return { key, rangeEnd: endText === undefined ? new Uint8Array(0) : argumentToBytes(endText) };
 }
 
-function spanText(key: string, { rangeEnd }: { readonly rangeEnd: Uint8Array }): string {
+function formatPermissionRange(key: string, { rangeEnd }: { readonly rangeEnd: Uint8Array }): string {
   if (rangeEnd.length === 0) return `key ${key}`;
-  return `range [${key}, ${isOpenEnd(rangeEnd) ? '<open ended>' : `${Buffer.from(rangeEnd).toString('utf8')})`}`;
+  return `range [${key}, ${isUnboundedRangeEnd(rangeEnd) ? '<open ended>' : `${Buffer.from(rangeEnd).toString('utf8')})`}`;
 }
 
 const add: CommandSpec = {
@@ -51,11 +51,11 @@ const add: CommandSpec = {
     { command: 'role add editor', about: 'a role' },
     { command: 'role add editor -w json', about: 'with the answer as JSON' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   async run(inv) {
     const role = inv.onlyArg('role add command requires role name as its argument');
-    if (!(await mayDo(inv, `make a role ${role}`))) return;
-    inv.print('authChange', told(`Role ${role} created`, await inv.call(Auth.roleAdd, { name: role }), 'AuthRoleAddResponse'));
+    if (!(await confirmAction(inv, `make a role ${role}`))) return;
+    inv.print('authChange', responseWithMessage(`Role ${role} created`, await inv.call(Auth.roleAdd, { name: role }), 'AuthRoleAddResponse'));
   },
 };
 
@@ -68,16 +68,16 @@ const remove: CommandSpec = {
     { command: 'role delete editor', about: 'by name' },
     { command: 'role delete editor --dry-run', about: 'only says how many permissions it has' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   complete: ['roles'],
   async run(inv) {
     const role = inv.onlyArg('role delete command requires role name as its argument');
-    const look = async (): Promise<Outlook> => {
+    const look = async (): Promise<ActionPreview> => {
       const { perm } = await inv.call(Auth.roleGet, { role });
       return { deed: `delete role ${role} with its ${perm.length} permissions` };
     };
-    if (!(await mayProceed(inv, look))) return;
-    inv.print('authChange', told(`Role ${role} deleted`, await inv.call(Auth.roleDelete, { role }), 'AuthRoleDeleteResponse'));
+    if (!(await confirmWithPreview(inv, look))) return;
+    inv.print('authChange', responseWithMessage(`Role ${role} deleted`, await inv.call(Auth.roleDelete, { role }), 'AuthRoleDeleteResponse'));
   },
 };
 
@@ -107,7 +107,7 @@ const list: CommandSpec = {
     { command: 'role list -w json', about: 'as JSON' },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('role list command requires no arguments');
+    if (inv.args.length > 0) throw badArgsError('role list command requires no arguments');
     inv.print('roleList', await inv.call(Auth.roleList, {}));
   },
 };
@@ -121,18 +121,18 @@ const grant: CommandSpec = {
     { command: 'role grant-permission editor readwrite pages/ --prefix', about: 'all keys below pages/' },
     { command: 'role grant-permission viewer read a b', about: 'the keys in [a, b)' },
   ],
-  flags: [...spanFlags, ...guardFlags],
+  flags: [...spanFlags, ...confirmationFlags],
   complete: ['roles', ['read', 'write', 'readwrite'], 'keys', 'keys'],
   async run(inv) {
     const [role, type, key, end] = inv.args;
     if (role === undefined || type === undefined || key === undefined)
-      throw badArgs('role grant command requires role name, permission type, and key [endkey] as its argument');
+      throw badArgsError('role grant command requires role name, permission type, and key [endkey] as its argument');
     const permType = types[type.toUpperCase()];
-    if (permType === undefined) throw badArgs(`invalid permission type: ${type}`);
+    if (permType === undefined) throw badArgsError(`invalid permission type: ${type}`);
     const range = permissionRange(inv.flags, key, end);
-    if (!(await mayDo(inv, `let role ${role} ${type.toLowerCase()} ${spanText(key, range)}`))) return;
+    if (!(await confirmAction(inv, `let role ${role} ${type.toLowerCase()} ${formatPermissionRange(key, range)}`))) return;
     const response = await inv.call(Auth.roleGrantPermission, { name: role, perm: { permType, ...range } });
-    inv.print('authChange', told(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
+    inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
   },
 };
 
@@ -145,21 +145,21 @@ const revoke: CommandSpec = {
     { command: 'role revoke-permission editor pages/ --prefix', about: 'as it was granted' },
     { command: 'role revoke-permission viewer a b', about: 'the range [a, b)' },
   ],
-  flags: [...spanFlags, ...guardFlags],
+  flags: [...spanFlags, ...confirmationFlags],
   complete: ['roles', 'keys', 'keys'],
   async run(inv) {
     const [role, key, end] = inv.args;
     if (role === undefined || key === undefined)
-      throw badArgs('role revoke-permission command requires role name and key [endkey] as its argument');
+      throw badArgsError('role revoke-permission command requires role name and key [endkey] as its argument');
     const range = permissionRange(inv.flags, key, end);
-    const what = spanText(key, range);
-    if (!(await mayDo(inv, `take from role ${role} its permission of ${what}`))) return;
+    const what = formatPermissionRange(key, range);
+    if (!(await confirmAction(inv, `take from role ${role} its permission of ${what}`))) return;
     const response = await inv.call(Auth.roleRevokePermission, { role, ...range });
-    inv.print('authChange', told(`Permission of ${what} is revoked from role ${role}`, response, 'AuthRoleRevokePermissionResponse'));
+    inv.print('authChange', responseWithMessage(`Permission of ${what} is revoked from role ${role}`, response, 'AuthRoleRevokePermissionResponse'));
   },
 };
 
-export const role: CommandSpec = {
+export const roleCommand: CommandSpec = {
   name: 'role',
   group: 'Authentication commands',
   summary: 'Make, list and change roles',

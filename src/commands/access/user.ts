@@ -1,23 +1,23 @@
 import { Auth } from '../../api/gen/methods.ts';
-import { guardFlags, mayDo, mayProceed, type Outlook } from '../cli/confirm.ts';
-import { badArgs } from '../process/exit.ts';
-import type { Flags } from '../cli/flags.ts';
-import { stdin, stdout } from '../process/output.ts';
-import { told } from '../printers/kinds.ts';
+import { confirmationFlags, confirmAction, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { badArgsError } from '../process/exit.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import { stdin, writeStdout } from '../process/output.ts';
+import { responseWithMessage } from '../printers/kinds.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
 /**
  * Asks for the new password twice on the terminal, or reads one word of standard input.
  * @throws CommandError when the two differ
  */
-async function newPassword(flags: Flags, user: string): Promise<string> {
+async function promptNewPassword(flags: ParsedFlags, user: string): Promise<string> {
   // Stop at the line end, since the terminal or pipe may stay open.
   if (!flags.bool('interactive')) return /^\s*(\S*)/.exec(stdin.next() ?? stdin.rest())?.[1] ?? '';
   const { askPassword } = await import('../process/password.ts');
   const first = await askPassword(`Password of ${user}: `);
-  if (first === '') throw badArgs('empty password');
+  if (first === '') throw badArgsError('empty password');
   const again = await askPassword(`Type password of ${user} again for confirmation: `);
-  if (first !== again) throw badArgs('given passwords are different');
+  if (first !== again) throw badArgsError('given passwords are different');
   return first;
 }
 
@@ -43,12 +43,12 @@ const add: CommandSpec = {
     interactive,
     { name: 'new-user-password', type: 'string', value: 'PASSWORD', usage: 'the password (visible to others on this machine)' },
     { name: 'no-password', type: 'bool', usage: 'a user without password, for client certificates' },
-    ...guardFlags,
+    ...confirmationFlags,
   ],
   async run(inv) {
     const arg = inv.onlyArg('user add command requires user name as its argument');
     const name = /^[^:]*/.exec(arg)?.[0] ?? '';
-    if (!(await mayDo(inv, `make a user ${name}`))) return;
+    if (!(await confirmAction(inv, `make a user ${name}`))) return;
     let user = arg;
     let password = '';
     const noPassword = inv.flags.bool('no-password');
@@ -56,16 +56,16 @@ const add: CommandSpec = {
       const given = inv.flags.string('new-user-password');
       const cut = arg.indexOf(':');
       if (given !== '') password = given;
-      else if (cut < 0) password = await newPassword(inv.flags, arg);
+      else if (cut < 0) password = await promptNewPassword(inv.flags, arg);
       else {
         user = arg.slice(0, cut);
         // Everything after the first colon is the password.
         password = arg.slice(cut + 1);
-        if (user === '') throw badArgs('empty user name is not allowed');
+        if (user === '') throw badArgsError('empty user name is not allowed');
       }
     }
     const response = await inv.call(Auth.userAdd, { name: user, password, options: { noPassword } });
-    inv.print('authChange', told(`User ${user} created`, response, 'AuthUserAddResponse'));
+    inv.print('authChange', responseWithMessage(`User ${user} created`, response, 'AuthUserAddResponse'));
   },
 };
 
@@ -78,16 +78,16 @@ const remove: CommandSpec = {
     { command: 'user delete alice', about: 'by name' },
     { command: 'user delete alice --dry-run', about: 'only says which roles alice has' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   complete: ['users'],
   async run(inv) {
     const user = inv.onlyArg('user delete command requires user name as its argument');
-    const look = async (): Promise<Outlook> => {
+    const look = async (): Promise<ActionPreview> => {
       const { roles } = await inv.call(Auth.userGet, { name: user });
       return { deed: `delete user ${user}${roles.length === 0 ? '' : `, who has the roles ${roles.join(', ')}`}` };
     };
-    if (!(await mayProceed(inv, look))) return;
-    inv.print('authChange', told(`User ${user} deleted`, await inv.call(Auth.userDelete, { name: user }), 'AuthUserDeleteResponse'));
+    if (!(await confirmWithPreview(inv, look))) return;
+    inv.print('authChange', responseWithMessage(`User ${user} deleted`, await inv.call(Auth.userDelete, { name: user }), 'AuthUserDeleteResponse'));
   },
 };
 
@@ -109,9 +109,9 @@ const get: CommandSpec = {
       inv.print('userGet', { user, response });
       return;
     }
-    stdout(`User: ${user}\n`);
+    writeStdout(`User: ${user}\n`);
     for (const role of response.roles) {
-      stdout('\n');
+      writeStdout('\n');
       inv.print('roleGet', { role, response: await inv.call(Auth.roleGet, { role }) });
     }
   },
@@ -127,7 +127,7 @@ const list: CommandSpec = {
     { command: 'user list -w json', about: 'as JSON' },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('user list command requires no arguments');
+    if (inv.args.length > 0) throw badArgsError('user list command requires no arguments');
     inv.print('userList', await inv.call(Auth.userList, {}));
   },
 };
@@ -141,14 +141,14 @@ const passwd: CommandSpec = {
     { command: 'user passwd alice', about: 'asks for it' },
     { command: 'user passwd alice --interactive=false < secret.txt', about: 'from a file' },
   ],
-  flags: [interactive, ...guardFlags],
+  flags: [interactive, ...confirmationFlags],
   complete: ['users'],
   async run(inv) {
     const user = inv.onlyArg('user passwd command requires user name as its argument');
-    if (!(await mayDo(inv, `change the password of user ${user}`))) return;
-    const password = await newPassword(inv.flags, user);
+    if (!(await confirmAction(inv, `change the password of user ${user}`))) return;
+    const password = await promptNewPassword(inv.flags, user);
     const response = await inv.call(Auth.userChangePassword, { name: user, password });
-    inv.print('authChange', told('Password updated', response, 'AuthUserChangePasswordResponse'));
+    inv.print('authChange', responseWithMessage('Password updated', response, 'AuthUserChangePasswordResponse'));
   },
 };
 
@@ -161,15 +161,15 @@ const grantRole: CommandSpec = {
     { command: 'user grant-role alice editor', about: 'one role' },
     { command: 'user grant-role root root', about: 'everything' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   complete: ['users', 'roles'],
   async run(inv) {
     const [user, role] = inv.args;
     if (inv.args.length !== 2 || user === undefined || role === undefined)
-      throw badArgs('user grant command requires user name and role name as its argument');
-    if (!(await mayDo(inv, `give user ${user} the role ${role}`))) return;
+      throw badArgsError('user grant command requires user name and role name as its argument');
+    if (!(await confirmAction(inv, `give user ${user} the role ${role}`))) return;
     const response = await inv.call(Auth.userGrantRole, { user, role });
-    inv.print('authChange', told(`Role ${role} is granted to user ${user}`, response, 'AuthUserGrantRoleResponse'));
+    inv.print('authChange', responseWithMessage(`Role ${role} is granted to user ${user}`, response, 'AuthUserGrantRoleResponse'));
   },
 };
 
@@ -182,19 +182,19 @@ const revokeRole: CommandSpec = {
     { command: 'user revoke-role alice editor', about: 'one role' },
     { command: 'user revoke-role alice editor -w json', about: 'with the answer as JSON' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   complete: ['users', 'roles'],
   async run(inv) {
     const [user, role] = inv.args;
     if (inv.args.length !== 2 || user === undefined || role === undefined)
-      throw badArgs('user revoke-role requires user name and role name as its argument');
-    if (!(await mayDo(inv, `take the role ${role} from user ${user}`))) return;
+      throw badArgsError('user revoke-role requires user name and role name as its argument');
+    if (!(await confirmAction(inv, `take the role ${role} from user ${user}`))) return;
     const response = await inv.call(Auth.userRevokeRole, { name: user, role });
-    inv.print('authChange', told(`Role ${role} is revoked from user ${user}`, response, 'AuthUserRevokeRoleResponse'));
+    inv.print('authChange', responseWithMessage(`Role ${role} is revoked from user ${user}`, response, 'AuthUserRevokeRoleResponse'));
   },
 };
 
-export const user: CommandSpec = {
+export const userCommand: CommandSpec = {
   name: 'user',
   group: 'Authentication commands',
   summary: 'Make, list and change users',

@@ -13,10 +13,10 @@
 import { Decrypter, Encrypter, identityToRecipient } from 'age-encryption';
 import { hkdfSync, randomBytes } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
-import { PassphraseIdentity, PassphraseRecipient } from './age-passphrase.ts';
+import { AgePassphraseIdentity, AgePassphraseRecipient } from './age-passphrase.ts';
 import { BackupError } from './backup-error.ts';
-import { type ChunkCipher, ChunkedFile, ChunkWriter } from './chunked-file.ts';
-import type { Encryption, Seal } from './encryption.ts';
+import { type ChunkCipher, DecryptingChunkedFile, EncryptingChunkWriter } from './chunked-file.ts';
+import type { BackupEncryption, BackupEncryptor } from './encryption.ts';
 
 const firstLine = 'age-encryption.org/v1\n';
 /** Entries contain this in place of a key id. */
@@ -32,7 +32,7 @@ const headerBytesMax = 256 * 1024;
  */
 const listedBytesMax = 32 * 1024;
 
-function cipherOf(fileKey: Uint8Array, nonce: Uint8Array): ChunkCipher {
+function createChunkCipher(fileKey: Uint8Array, nonce: Uint8Array): ChunkCipher {
   return {
     algorithm: 'chacha20-poly1305',
     key: Buffer.from(hkdfSync('sha256', fileKey, nonce, 'payload', 32)),
@@ -46,23 +46,23 @@ function cipherOf(fileKey: Uint8Array, nonce: Uint8Array): ChunkCipher {
 }
 
 /** Whether tsetcd can decrypt with the identity of this recipient. Keys in hardware need a plugin of age. */
-export const isNativeRecipient = (recipient: string): boolean => /^age1(pq1)?[^1]+$/.test(recipient);
+export const isNativeAgeRecipient = (recipient: string): boolean => /^age1(pq1)?[^1]+$/.test(recipient);
 
 /** Encrypts for the holders of identities that belong to these recipients, or of the passphrase. */
-export class AgeEncryption implements Encryption {
+export class AgeEncryption implements BackupEncryption {
   readonly #recipients: readonly string[];
-  readonly #passphrase: PassphraseRecipient | undefined;
+  readonly #passphrase: AgePassphraseRecipient | undefined;
   readonly isOf?: (file: DiskFile) => Promise<boolean>;
 
   constructor(to: { readonly recipients: readonly string[] } | { readonly passphrase: string; readonly workFactor?: number }) {
     this.#recipients = 'recipients' in to ? to.recipients : [];
-    this.#passphrase = 'recipients' in to ? undefined : new PassphraseRecipient(to.passphrase, to.workFactor);
-    if ('passphrase' in to) this.isOf = (file) => opensAge(file, to.passphrase);
+    this.#passphrase = 'recipients' in to ? undefined : new AgePassphraseRecipient(to.passphrase, to.workFactor);
+    if ('passphrase' in to) this.isOf = (file) => passphraseDecryptsAge(file, to.passphrase);
     for (const recipient of this.#recipients)
       try {
         new Encrypter().addRecipient(recipient);
       } catch {
-        throw notPublic(recipient);
+        throw invalidRecipientError(recipient);
       }
     const postQuantumCount = this.#recipients.filter((one) => /^age1(tag)?pq1/.test(one)).length;
     if (postQuantumCount > 0 && postQuantumCount < this.#recipients.length)
@@ -72,8 +72,8 @@ export class AgeEncryption implements Encryption {
       );
   }
 
-  async begin(): Promise<Seal> {
-    const { header, fileKey } = await this.#wrapped();
+  async begin(): Promise<BackupEncryptor> {
+    const { header, fileKey } = await this.#createHeader();
     if (header.length > headerBytesMax) throw new BackupError(`${this.#recipients.length} recipients are too many`);
     const isListed = this.#recipients.join().length <= listedBytesMax;
     let nonce = Buffer.alloc(0);
@@ -83,9 +83,9 @@ export class AgeEncryption implements Encryption {
         // Random for each file: the same key and nonce must never encrypt two texts.
         nonce = randomBytes(nonceBytes);
         out(Buffer.concat([header, nonce]));
-        return new ChunkWriter(cipherOf(fileKey, nonce), chunkBytes, out);
+        return new EncryptingChunkWriter(createChunkCipher(fileKey, nonce), chunkBytes, out);
       },
-      reader: (file) => new ChunkedFile(file, { from: header.length + nonceBytes, chunkBytes, cipher: cipherOf(fileKey, nonce) }),
+      reader: (file) => new DecryptingChunkedFile(file, { from: header.length + nonceBytes, chunkBytes, cipher: createChunkCipher(fileKey, nonce) }),
     };
   }
 
@@ -93,7 +93,7 @@ export class AgeEncryption implements Encryption {
    * The library has no function that returns only a header. So encrypt an empty file, and remove
    * the nonce and the one empty chunk.
    */
-  async #wrapped(): Promise<{ readonly header: Uint8Array; readonly fileKey: Uint8Array }> {
+  async #createHeader(): Promise<{ readonly header: Uint8Array; readonly fileKey: Uint8Array }> {
     const encrypter = new Encrypter();
     let fileKey: Uint8Array | undefined;
     for (const recipient of this.#recipients) encrypter.addRecipient(recipient);
@@ -114,7 +114,7 @@ export class AgeEncryption implements Encryption {
  * Errors end up in logs. The user may have named a file with secret keys by mistake, so show only
  * text that is public.
  */
-function notPublic(recipient: string): BackupError {
+function invalidRecipientError(recipient: string): BackupError {
   if (/^AGE-(SECRET-KEY|PLUGIN)-/i.test(recipient))
     return new BackupError('a secret key of age was given as a recipient', 'give its public key: `age-keygen -y FILE` prints it');
   const what = /^(age1|ssh-)/.test(recipient) ? `"${recipient}"` : 'one of the recipients';
@@ -122,7 +122,7 @@ function notPublic(recipient: string): BackupError {
 }
 
 /** @throws BackupError for the armored (text) format, which can only be read from the beginning */
-export function isAge(file: DiskFile): boolean {
+export function isAgeFile(file: DiskFile): boolean {
   const begin = Buffer.alloc(firstLine.length);
   file.read(begin, 0);
   const text = begin.toString('latin1');
@@ -148,7 +148,7 @@ export interface AgeSecrets {
 }
 
 /** @throws BackupError if the secrets do not decrypt the file, or if the file was changed */
-export async function openAge(file: DiskFile, { identities, passphrase, legacyPassphrases = [] }: AgeSecrets): Promise<DiskFile> {
+export async function openAgeFile(file: DiskFile, { identities, passphrase, legacyPassphrases = [] }: AgeSecrets): Promise<DiskFile> {
   const begin = Buffer.alloc(Math.min(headerBytesMax, file.size()));
   file.read(begin, 0);
   const mac = begin.indexOf('\n--- ');
@@ -157,7 +157,7 @@ export async function openAge(file: DiskFile, { identities, passphrase, legacyPa
   const header = begin.subarray(0, end + 1);
   const decrypter = new Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
-  if (passphrase !== undefined) for (const one of [passphrase, ...legacyPassphrases]) decrypter.addIdentity(new PassphraseIdentity(one));
+  if (passphrase !== undefined) for (const one of [passphrase, ...legacyPassphrases]) decrypter.addIdentity(new AgePassphraseIdentity(one));
   let fileKey: Uint8Array;
   try {
     fileKey = await decrypter.decryptHeader(Uint8Array.from(header));
@@ -172,12 +172,12 @@ export async function openAge(file: DiskFile, { identities, passphrase, legacyPa
   }
   const nonce = Buffer.alloc(nonceBytes);
   file.read(nonce, header.length);
-  return new ChunkedFile(file, { from: header.length + nonceBytes, chunkBytes, cipher: cipherOf(fileKey, nonce) });
+  return new DecryptingChunkedFile(file, { from: header.length + nonceBytes, chunkBytes, cipher: createChunkCipher(fileKey, nonce) });
 }
 
-async function opensAge(file: DiskFile, passphrase: string): Promise<boolean> {
+async function passphraseDecryptsAge(file: DiskFile, passphrase: string): Promise<boolean> {
   try {
-    await openAge(file, { identities: [], passphrase });
+    await openAgeFile(file, { identities: [], passphrase });
     return true;
   } catch (error) {
     if (error instanceof BackupError) return false;
@@ -186,7 +186,7 @@ async function opensAge(file: DiskFile, passphrase: string): Promise<boolean> {
 }
 
 /** Returns the public key of an identity. @throws BackupError if the text is not an identity */
-export async function recipientOf(identity: string): Promise<string> {
+export async function ageIdentityToRecipient(identity: string): Promise<string> {
   try {
     return await identityToRecipient(identity);
   } catch (error) {

@@ -16,7 +16,7 @@ const workFactor = 18;
 const workFactorMax = 22;
 const noNonce = Buffer.alloc(12);
 
-function keyOf(passphrase: string, salt: Uint8Array, logN: number): Promise<Buffer> {
+function deriveScryptKey(passphrase: string, salt: Uint8Array, logN: number): Promise<Buffer> {
   const options = { N: 2 ** logN, r: 8, p: 1, maxmem: 2 ** (logN + 11) };
   return new Promise((resolve, reject) => {
     scrypt(passphrase, Buffer.concat([Buffer.from(label), salt]), 32, options, (error, key) => {
@@ -26,9 +26,9 @@ function keyOf(passphrase: string, salt: Uint8Array, logN: number): Promise<Buff
   });
 }
 
-const unpadded = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64').replace(/=+$/, '');
+const base64Unpadded = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64').replace(/=+$/, '');
 
-export class PassphraseRecipient implements Recipient {
+export class AgePassphraseRecipient implements Recipient {
   readonly #passphrase: string;
   readonly #workFactor: number;
 
@@ -40,13 +40,13 @@ export class PassphraseRecipient implements Recipient {
 
   async wrapFileKey(fileKey: Uint8Array): Promise<Stanza[]> {
     const salt = randomBytes(saltBytes);
-    const c = createCipheriv(algorithm, await keyOf(this.#passphrase, salt, this.#workFactor), noNonce, { authTagLength: tagBytes });
+    const c = createCipheriv(algorithm, await deriveScryptKey(this.#passphrase, salt, this.#workFactor), noNonce, { authTagLength: tagBytes });
     const body = Uint8Array.from(Buffer.concat([c.update(fileKey), c.final(), c.getAuthTag()]));
-    return [new Stanza(['scrypt', unpadded(salt), String(this.#workFactor)], body)];
+    return [new Stanza(['scrypt', base64Unpadded(salt), String(this.#workFactor)], body)];
   }
 }
 
-export class PassphraseIdentity implements Identity {
+export class AgePassphraseIdentity implements Identity {
   readonly #passphrase: string;
 
   constructor(passphrase: string) {
@@ -64,7 +64,7 @@ export class PassphraseIdentity implements Identity {
     if (stanza === undefined || stanzas.length !== 1 || kind !== 'scrypt' || stanza.body.length !== fileKeyBytes + tagBytes) return null;
     if (!/^[1-9]\d?$/.test(factor) || Number(factor) > workFactorMax)
       throw new Error(`its work factor is ${factor}, and ${workFactorMax} the limit`);
-    const key = await keyOf(this.#passphrase, Buffer.from(salt, 'base64'), Number(factor));
+    const key = await deriveScryptKey(this.#passphrase, Buffer.from(salt, 'base64'), Number(factor));
     const d = createDecipheriv(algorithm, key, noNonce, { authTagLength: tagBytes });
     d.setAuthTag(stanza.body.subarray(fileKeyBytes));
     try {

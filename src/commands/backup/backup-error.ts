@@ -1,4 +1,4 @@
-import { ioText } from '../process/io-text.ts';
+import { formatIoError } from '../process/io-text.ts';
 
 /** An error while making, finding or reading a backup, with a message for the user. */
 export class BackupError extends Error {
@@ -13,8 +13,8 @@ export class BackupError extends Error {
  * Describes the error of an operation on a place. @throws the error itself if neither the place nor
  * the operating system caused it
  */
-export function placeErrorText(error: unknown): string {
+export function describeStorageError(error: unknown): string {
   if (error instanceof BackupError) return error.message;
   if (typeof (Object(error) as NodeJS.ErrnoException).code !== 'string') throw error;
-  return ioText(error);
+  return formatIoError(error);
 }

@@ -1,13 +1,13 @@
 import type { CommandSpec } from '../cli/spec.ts';
-import { list } from './list.ts';
+import { backupListCommand } from './list.ts';
 import { pruneCommand } from './prune.ts';
-import { fetch, restore } from './restore.ts';
-import { relist } from './relist.ts';
-import { run } from './run.ts';
-import { show } from './show.ts';
-import { verify } from './verify.ts';
+import { backupFetchCommand, backupRestoreCommand } from './restore.ts';
+import { backupRelistCommand } from './relist.ts';
+import { backupRunCommand } from './run.ts';
+import { backupShowCommand } from './show.ts';
+import { backupVerifyCommand } from './verify.ts';
 
-export const backup: CommandSpec = {
+export const backupCommand: CommandSpec = {
   name: 'backup',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
@@ -15,5 +15,5 @@ export const backup: CommandSpec = {
   about: [
     'Keeps backups in a folder or a bucket (S3), with a catalogue: what it lists was read back whole when it was made. Each is the file of a `snapshot save`, unless it is encrypted.',
   ],
-  commands: [fetch, list, pruneCommand, relist, restore, run, show, verify],
+  commands: [backupFetchCommand, backupListCommand, pruneCommand, backupRelistCommand, backupRestoreCommand, backupRunCommand, backupShowCommand, backupVerifyCommand],
 };

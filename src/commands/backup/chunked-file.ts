@@ -8,7 +8,7 @@ import { BackupError } from './backup-error.ts';
 
 const tagBytes = 16;
 /** Number of decrypted chunks in the cache, 4 MiB in total. */
-const chunksHeld = 64;
+const cachedChunksMax = 64;
 
 /**
  * Encrypts and decrypts single chunks. The last chunk is marked, so a truncated file is detected.
@@ -37,7 +37,7 @@ function unseal({ algorithm, key, header, nonce }: ChunkCipher, sealed: Uint8Arr
 }
 
 /** Encrypts data that arrives in parts of any size. */
-export class ChunkWriter {
+export class EncryptingChunkWriter {
   readonly #cipher: ChunkCipher;
   readonly #out: (bytes: Uint8Array) => void;
   readonly #chunk: Buffer;
@@ -72,7 +72,7 @@ export class ChunkWriter {
   }
 }
 
-export interface ChunkLayout {
+export interface EncryptedChunkLayout {
   /** Offset of the first chunk. */
   readonly from: number;
   /** Without the tag. */
@@ -81,17 +81,17 @@ export interface ChunkLayout {
 }
 
 /** The decrypted content of an encrypted file, read-only. */
-export class ChunkedFile implements DiskFile {
+export class DecryptingChunkedFile implements DiskFile {
   readonly path: string;
   readonly #file: DiskFile;
-  readonly #layout: ChunkLayout;
+  readonly #layout: EncryptedChunkLayout;
   readonly #chunks: number;
   readonly #bytes: number;
   /** Cache of chunks by number; the most recently used one is at the end. */
-  readonly #held = new Map<number, Buffer>();
+  readonly #cache = new Map<number, Buffer>();
 
   /** @throws BackupError if the file was truncated or changed */
-  constructor(file: DiskFile, layout: ChunkLayout) {
+  constructor(file: DiskFile, layout: EncryptedChunkLayout) {
     this.#file = file;
     this.path = file.path;
     this.#layout = layout;
@@ -99,7 +99,7 @@ export class ChunkedFile implements DiskFile {
     this.#chunks = Math.ceil(body / (layout.chunkBytes + tagBytes));
     this.#bytes = body - this.#chunks * tagBytes;
     // An empty chunk is valid only if it is the only one.
-    if (this.#chunks <= 0 || (this.#chunks > 1 && this.#bytes <= (this.#chunks - 1) * layout.chunkBytes)) throw this.#damaged(0);
+    if (this.#chunks <= 0 || (this.#chunks > 1 && this.#bytes <= (this.#chunks - 1) * layout.chunkBytes)) throw this.#corruptionError(0);
     // Decrypt the last chunk now: this fails if the file was truncated.
     this.#chunk(this.#chunks - 1);
   }
@@ -123,28 +123,28 @@ export class ChunkedFile implements DiskFile {
   }
 
   #chunk(n: number): Buffer {
-    const known = this.#held.get(n);
+    const known = this.#cache.get(n);
     if (known !== undefined) {
-      this.#held.delete(n);
-      this.#held.set(n, known);
+      this.#cache.delete(n);
+      this.#cache.set(n, known);
       return known;
     }
     const { chunkBytes, cipher, from } = this.#layout;
     const sealed = Buffer.alloc(chunkBytes + tagBytes);
     const bytes = this.#file.read(sealed, from + n * sealed.length);
-    if (bytes < tagBytes) throw this.#damaged(n);
+    if (bytes < tagBytes) throw this.#corruptionError(n);
     let chunk: Buffer;
     try {
       chunk = unseal(cipher, sealed.subarray(0, bytes), n, n === this.#chunks - 1);
     } catch {
-      throw this.#damaged(n);
+      throw this.#corruptionError(n);
     }
-    this.#held.set(n, chunk);
-    if (this.#held.size > chunksHeld) this.#held.delete(this.#held.keys().next().value as number);
+    this.#cache.set(n, chunk);
+    if (this.#cache.size > cachedChunksMax) this.#cache.delete(this.#cache.keys().next().value as number);
     return chunk;
   }
 
-  #damaged(n: number): BackupError {
+  #corruptionError(n: number): BackupError {
     const from = this.#layout.from + n * (this.#layout.chunkBytes + tagBytes);
     return new BackupError(
       `${this.path} was altered, damaged or cut short (from byte ${from} on)`,

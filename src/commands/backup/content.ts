@@ -11,18 +11,18 @@ interface Backup {
 }
 
 /** Users, roles, and whether authentication is enabled. */
-const accessBuckets: ReadonlySet<BucketName> = new Set(['auth', 'authUsers', 'authRoles']);
+const authBuckets: ReadonlySet<BucketName> = new Set(['auth', 'authUsers', 'authRoles']);
 
 /**
  * Input of the checksum for each row: its revision (two numbers of 8 bytes) and its own checksum.
  */
-const summedBytes = 20;
+const checksumInputBytes = 20;
 
-export class Content<T extends Backup> {
+export class BackupContainmentChecker<T extends Backup> {
   /** Backups that are still to be compared, sorted by revision. */
   readonly #earlier: T[];
   readonly #found = new Set<T>();
-  readonly #summed = Buffer.alloc(summedBytes);
+  readonly #summed = Buffer.alloc(checksumInputBytes);
   #sum = 0;
 
   constructor(earlier: readonly T[]) {
@@ -31,12 +31,12 @@ export class Content<T extends Backup> {
 
   /** Adds an entry of one of the small buckets. Must be called before `addRow`. */
   addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
-    if (accessBuckets.has(bucket)) this.#add(0, 0, crc32c(crc32c(0, key), value));
+    if (authBuckets.has(bucket)) this.#add(0, 0, crc32c(crc32c(0, key), value));
   }
 
   /** @param checksum  checksum of the whole row */
   addRow(main: number, sub: number, checksum: number): void {
-    this.#look(main);
+    this.#matchEarlierBackups(main);
     this.#add(main, sub, checksum);
   }
 
@@ -48,7 +48,7 @@ export class Content<T extends Backup> {
   }
 
   /** Compares with the backups that end before this revision. */
-  #look(main: number): void {
+  #matchEarlierBackups(main: number): void {
     for (let one = this.#earlier[0]; one !== undefined && one.revision < main; one = this.#earlier[0]) {
       if (one.trace.content === this.text) this.#found.add(one);
       this.#earlier.shift();
@@ -57,7 +57,7 @@ export class Content<T extends Backup> {
 
   /** Valid after the whole snapshot was added. */
   get contained(): ReadonlySet<T> {
-    this.#look(Infinity);
+    this.#matchEarlierBackups(Infinity);
     return this.#found;
   }
 

@@ -1,9 +1,9 @@
 import type { DiskFile } from '../../base/disk.ts';
-import type { ChunkWriter } from './chunked-file.ts';
+import type { EncryptingChunkWriter } from './chunked-file.ts';
 
 /** A method to encrypt backups: a secret key, age recipients or a passphrase. */
-export interface Encryption {
-  begin(): Promise<Seal>;
+export interface BackupEncryption {
+  begin(): Promise<BackupEncryptor>;
   /**
    * Decrypts files that were encrypted with the same method. Absent if that needs another key.
    * @throws BackupError
@@ -17,13 +17,13 @@ export interface Encryption {
 }
 
 /** Encrypts one backup. */
-export interface Seal {
+export interface BackupEncryptor {
   /** What the backup's entry says about the encryption. */
   readonly note: { readonly keyId: string; readonly recipients?: readonly string[] };
   /**
    * Starts the file. May be called again if the snapshot is requested again from another member.
    */
-  writer(out: (bytes: Uint8Array) => void): ChunkWriter;
+  writer(out: (bytes: Uint8Array) => void): EncryptingChunkWriter;
   /**
    * Decrypts the output of the last writer. This works without the secret key, since the key of
    * this one file is still in memory.

@@ -3,55 +3,55 @@
  * place.
  */
 import { randomBytes } from 'node:crypto';
-import { type Entry, entryOf, entryText, parseEntry, partOf, readCatalogue, timeIn } from './catalogue.ts';
-import type { LineState } from './continuous/line-state.ts';
-import { readStates } from './continuous/line.ts';
-import { type KeyRing, keyIdIn } from './key-ring.ts';
-import { type BackupFile, withWhole } from './difference/backup-file.ts';
-import { digest } from './make.ts';
-import type { Place } from './place.ts';
-import { contains, containsFields, markOf } from './proof.ts';
-import { Tracer } from './trace.ts';
-import { shownAs } from './with-file.ts';
+import { type Manifest, manifestFileName, encodeManifest, parseManifest, parseBackupFileName, readBackupCatalog, timeFromBackupId } from './catalogue.ts';
+import type { BackupChainState } from './continuous/line-state.ts';
+import { readChainStates } from './continuous/line.ts';
+import { type DecryptionKeyRing, detectEncryptionKeyId } from './key-ring.ts';
+import { type DecryptedBackup, attachFullBackup } from './difference/backup-file.ts';
+import { hashBackupFile } from './make.ts';
+import type { BackupStorage } from './place.ts';
+import { manifestListsAsContained, buildContainmentFields, deriveMarkerId } from './proof.ts';
+import { Fingerprinter } from './trace.ts';
+import { withDisplayPath } from './with-file.ts';
 
 const unknown = 'unknown';
 
-export interface RelistOptions {
-  readonly keys: KeyRing;
+export interface RebuildManifestOptions {
+  readonly keys: DecryptionKeyRing;
   /** Used if no listed backup continues this one; may be empty. */
   readonly clusterId: string;
   /**
    * Reads a whole snapshot, and passes all of it to the tracer. @throws if the snapshot could not
    * be restored
    */
-  check(backup: BackupFile, tracer: Tracer): Promise<{ readonly revision: number }>;
+  check(backup: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
 }
 
 /** Writes an entry for the backup if it can be restored. @throws otherwise */
-export async function relist(place: Place, name: string, { keys, clusterId, check }: RelistOptions): Promise<Entry> {
-  const stem = partOf(name)?.stem ?? '';
+export async function rebuildManifest(place: BackupStorage, name: string, { keys, clusterId, check }: RebuildManifestOptions): Promise<Manifest> {
+  const stem = parseBackupFileName(name)?.stem ?? '';
   const files = await place.list();
-  const { entries } = await readCatalogue(place, files);
-  const file = shownAs(await place.open(name), name);
+  const { entries } = await readBackupCatalog(place, files);
+  const file = withDisplayPath(await place.open(name), name);
   try {
-    const sum = await digest(file);
+    const sum = await hashBackupFile(file);
     // With another file in place of a base, the changes behind it would give a mixture of two stores.
-    const isBase = ({ bases, sums }: LineState): boolean => bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
-    const [line, lineState] = [...(await readStates(place, files))].find(([, state]) => isBase(state)) ?? [];
-    const keyId = keyIdIn(file);
+    const isBase = ({ bases, sums }: BackupChainState): boolean => bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
+    const [line, lineState] = [...(await readChainStates(place, files))].find(([, state]) => isBase(state)) ?? [];
+    const keyId = detectEncryptionKeyId(file);
     const sealed = keyId === undefined ? {} : { keyId };
-    const tracer = new Tracer(entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }])));
-    const backup = await withWhole(place, await keys.open(file, { name, ...sealed }), keys);
+    const tracer = new Fingerprinter(entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }])));
+    const backup = await attachFullBackup(place, await keys.open(file, { name, ...sealed }), keys);
     const found = await check(backup, tracer);
     const revision = Math.max(found.revision, tracer.revision);
     const corrupt = tracer.mayBeCorrupt;
-    const from = tracer.goesOnFrom(revision);
+    const from = tracer.findPredecessor(revision);
     const history = from === undefined ? randomBytes(8).toString('hex') : from.history;
-    const container = entries.find((e) => contains(e, sum));
+    const container = entries.find((e) => manifestListsAsContained(e, sum));
     const ids = [from?.clusterId, container?.clusterId, lineState?.clusterId, clusterId];
-    const text = entryText({
+    const text = encodeManifest({
       name,
-      time: timeIn(stem),
+      time: timeFromBackupId(stem),
       // An earlier backup may have been listed again without its id.
       clusterId: ids.find((id) => id !== undefined && id !== '' && id !== unknown) ?? unknown,
       memberId: unknown,
@@ -62,9 +62,9 @@ export async function relist(place: Place, name: string, { keys, clusterId, chec
       ...sealed,
       ...(history === undefined ? {} : { history }),
       ...(backup.difference === undefined ? {} : { since: backup.difference.since.name }),
-      mark: markOf(name),
-      // The same rule as in `findHistory`.
-      ...containsFields(
+      mark: deriveMarkerId(name),
+      // The same rule as in `identifyBackupHistory`.
+      ...buildContainmentFields(
         tracer.contained().filter((e) => !corrupt || e.corrupt === true),
         entries,
         backup.difference?.since.name,
@@ -73,8 +73,8 @@ export async function relist(place: Place, name: string, { keys, clusterId, chec
       ...(line === undefined ? {} : { line }),
       trace: tracer.trace(keyId !== undefined),
     });
-    await place.write(entryOf(stem), text);
-    return parseEntry(entryOf(stem), text);
+    await place.write(manifestFileName(stem), text);
+    return parseManifest(manifestFileName(stem), text);
   } finally {
     file.close();
   }

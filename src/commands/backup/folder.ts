@@ -17,17 +17,17 @@ import {
 import { open } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
-import { BackupError, placeErrorText } from './backup-error.ts';
-import { namesBegin } from './catalogue.ts';
-import { partEnd, smallBytesMax, type Place, type Stage, type Stored } from './place.ts';
+import { BackupError, describeStorageError } from './backup-error.ts';
+import { backupFilePrefix } from './catalogue.ts';
+import { partialFileSuffix, smallFileBytesMax, type BackupStorage, type StagedFile, type StorageFileInfo } from './place.ts';
 
 /**
  * Some programs accept `s3:BUCKET`. Do not create a local folder with such a name: the user would
  * believe that the backups are in a bucket.
  */
-const urlBegin = /^[a-z][a-z0-9+.-]+:/i;
+const urlSchemePattern = /^[a-z][a-z0-9+.-]+:/i;
 
-export class Folder implements Place {
+export class DirectoryStorage implements BackupStorage {
   readonly name: string;
   readonly #dir: string;
   readonly #disk: Disk;
@@ -38,7 +38,7 @@ export class Folder implements Place {
     this.#dir = resolve(dir);
     this.#disk = disk;
     const stat = statSync(this.#dir, { throwIfNoEntry: false });
-    if (stat === undefined && make && !urlBegin.test(dir)) mkdirSync(this.#dir, { mode: 0o700 });
+    if (stat === undefined && make && !urlSchemePattern.test(dir)) mkdirSync(this.#dir, { mode: 0o700 });
     else this.#check();
   }
 
@@ -52,24 +52,24 @@ export class Folder implements Place {
       );
   }
 
-  async list(): Promise<Stored[]> {
+  async list(): Promise<StorageFileInfo[]> {
     // Its disk may not be mounted any more.
     this.#check();
-    return readdirSync(this.#dir).flatMap((name) => (name.startsWith(namesBegin) ? (this.#stat(name) ?? []) : []));
+    return readdirSync(this.#dir).flatMap((name) => (name.startsWith(backupFilePrefix) ? (this.#stat(name) ?? []) : []));
   }
 
-  async stat(name: string): Promise<Stored | undefined> {
+  async stat(name: string): Promise<StorageFileInfo | undefined> {
     return this.#stat(name);
   }
 
-  #stat(name: string): Stored | undefined {
+  #stat(name: string): StorageFileInfo | undefined {
     let stat: Stats | undefined;
     try {
       stat = statSync(join(this.#dir, name), { throwIfNoEntry: false });
     } catch (error) {
       // This is a link to itself, or into a folder without permission. Report it, and continue with
       // the other files.
-      return { name, bytes: 0, changedMs: Infinity, fault: placeErrorText(error) };
+      return { name, bytes: 0, changedMs: Infinity, fault: describeStorageError(error) };
     }
     // A copied file may have the modification time of the original, but its change time is new.
     return stat?.isFile() === true ? { name, bytes: stat.size, changedMs: Math.max(stat.mtimeMs, stat.ctimeMs) } : undefined;
@@ -84,10 +84,10 @@ export class Folder implements Place {
       throw error;
     }
     try {
-      const bytes = Buffer.alloc(smallBytesMax + 1);
+      const bytes = Buffer.alloc(smallFileBytesMax + 1);
       let n = 0;
       for (let more = -1; more !== 0 && n < bytes.length; n += more) more = readSync(fd, bytes, n, bytes.length - n, n);
-      if (n > smallBytesMax) throw new BackupError(`${join(this.name, name)} is too large for an entry of the catalogue`);
+      if (n > smallFileBytesMax) throw new BackupError(`${join(this.name, name)} is too large for an entry of the catalogue`);
       return bytes.subarray(0, n);
     } finally {
       closeSync(fd);
@@ -98,7 +98,7 @@ export class Folder implements Place {
     const file = join(this.#dir, name);
     // Two machines that back up the same cluster may write the same file of changes at the same
     // time.
-    const part = `${file}.${randomBytes(4).toString('hex')}${partEnd}`;
+    const part = `${file}.${randomBytes(4).toString('hex')}${partialFileSuffix}`;
     try {
       writeFileSync(part, bytes, { flag: 'wx', mode: 0o600, flush: true });
     } catch (error) {
@@ -120,23 +120,23 @@ export class Folder implements Place {
     this.#sync();
   }
 
-  async stage(name: string): Promise<Stage> {
+  async stage(name: string): Promise<StagedFile> {
     const path = join(this.#dir, name);
-    const file = this.#disk.open(path + partEnd, { write: true, create: true, exclusive: true });
+    const file = this.#disk.open(path + partialFileSuffix, { write: true, create: true, exclusive: true });
     return {
       file,
       keep: async () => {
         // Syncing gigabytes takes long. Do it outside the event loop, so that this run can continue
         // to write its sign of life.
-        const again = await open(path + partEnd, 'r+');
+        const again = await open(path + partialFileSuffix, 'r+');
         await again.datasync().finally(() => again.close());
         file.sync();
         file.close();
-        this.#rename(path + partEnd, path);
+        this.#rename(path + partialFileSuffix, path);
       },
       abandon: async () => {
         file.close();
-        await this.remove(name + partEnd);
+        await this.remove(name + partialFileSuffix);
         await this.remove(name);
       },
     };

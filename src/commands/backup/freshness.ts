@@ -1,9 +1,9 @@
 /** Decides from the catalog alone how recent the newest restorable state is, and whether its recorder is stalled. */
 import { formatDuration } from '../../base/duration.ts';
-import type { Entry } from './catalogue.ts';
-import type { Span } from './continuous/spans.ts';
+import type { Manifest } from './catalogue.ts';
+import type { RecoveryWindow } from './continuous/spans.ts';
 
-export interface Freshness {
+export interface BackupFreshness {
   /** All changes up to this time and revision can be restored. */
   readonly untilMs: number;
   readonly revision: number;
@@ -16,21 +16,21 @@ export interface Freshness {
  * @param latestMs  later times come from a wrong clock, and would hide a stopped job until then
  * @returns undefined if there is no backup with a plausible time
  */
-export function judgeFreshness(
-  entries: readonly Pick<Entry, 'timeMs' | 'revision'>[],
-  spans: readonly Pick<Span, 'until' | 'to' | 'fault'>[],
+export function assessBackupFreshness(
+  entries: readonly Pick<Manifest, 'timeMs' | 'revision'>[],
+  spans: readonly Pick<RecoveryWindow, 'until' | 'to' | 'fault'>[],
   latestMs: number,
-): Freshness | undefined {
+): BackupFreshness | undefined {
   // The sort is stable, so a chain without changes takes precedence over its own base.
-  const states: Freshness[] = [
+  const states: BackupFreshness[] = [
     ...spans.map(({ until, to, fault }) => ({ untilMs: Date.parse(until), revision: to, fault })),
     ...entries.map(({ timeMs, revision }) => ({ untilMs: timeMs, revision, fault: undefined })),
   ];
   return states.filter(({ untilMs }) => untilMs <= latestMs).sort((a, b) => b.untilMs - a.untilMs)[0];
 }
 
-export function describeFreshness(
-  state: Freshness | undefined,
+export function describeBackupFreshness(
+  state: BackupFreshness | undefined,
   { nowMs, ageMsMax }: { readonly nowMs: number; readonly ageMsMax: number },
 ): { readonly isOk: boolean; readonly text: string } {
   if (state === undefined)

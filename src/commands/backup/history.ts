@@ -1,23 +1,23 @@
 /** Finds out which earlier backup a snapshot continues. `trace.ts` describes how. */
 import { randomBytes } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
-import { BackupError, placeErrorText } from './backup-error.ts';
-import { type Entry, readCatalogue } from './catalogue.ts';
-import type { Encryption } from './encryption.ts';
-import type { Made } from './make.ts';
-import type { Place } from './place.ts';
-import { Contained, containsFields } from './proof.ts';
-import { historyId, inOrder, type Traced, Tracer } from './trace.ts';
+import { BackupError, describeStorageError } from './backup-error.ts';
+import { type Manifest, readBackupCatalog } from './catalogue.ts';
+import type { BackupEncryption } from './encryption.ts';
+import type { BackupResult } from './make.ts';
+import type { BackupStorage } from './place.ts';
+import { ContainedBackupSet, buildContainmentFields } from './proof.ts';
+import { backupHistoryId, canPositionPrecede, type FingerprintedBackup, Fingerprinter } from './trace.ts';
 
 /** Nothing proves that the store has everything in the whole backup that was to be continued. */
-export class NotContinued extends BackupError {
-  constructor({ name }: Entry) {
+export class BaseMismatch extends BackupError {
+  constructor({ name }: Manifest) {
     super(`nothing shows that this cluster goes on from ${name}`);
   }
 }
 
-export interface HistoryOptions {
-  readonly place: Place;
+export interface BackupHistoryOptions {
+  readonly place: BackupStorage;
   readonly clusterId: string;
   /**
    * The snapshot is from a corrupt member. It can then replace only earlier backups of corrupt
@@ -32,43 +32,43 @@ export interface HistoryOptions {
    */
   readonly lostLines?: ReadonlySet<string> | undefined;
   /** The snapshot has only the rows after this whole backup. */
-  readonly since?: Entry | undefined;
+  readonly since?: Manifest | undefined;
   /** Encryption of the new backup. */
-  readonly key: Encryption | undefined;
-  check(snapshot: DiskFile, tracer: Tracer): Promise<{ readonly revision: number }>;
+  readonly key: BackupEncryption | undefined;
+  check(snapshot: DiskFile, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
   /** Called with messages for the user. */
   tell(line: string): void;
 }
 
-type Found = Pick<Entry, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> & Required<Pick<Made, 'marksServed'>>;
+type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> & Required<Pick<BackupResult, 'marksServed'>>;
 
 /** Reads a whole snapshot. @throws errors of `check`; NotContinued */
-export async function findHistory(snapshot: DiskFile, options: HistoryOptions): Promise<Found> {
+export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {
   const { place, clusterId, corrupt = false, unmarked = false, lostLines, since, check, tell } = options;
-  const catalogue = await readCatalogue(place);
+  const catalogue = await readBackupCatalog(place);
   const entries = catalogue.entries.filter((e) => e.clusterId === clusterId && (corrupt || e.corrupt !== true));
   const earlier = entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }]));
-  const known = earlier.length > 0 ? earlier : await untraced(entries, options);
-  const tracer = new Tracer(known);
+  const known = earlier.length > 0 ? earlier : await fingerprintLegacyBackup(entries, options);
+  const tracer = new Fingerprinter(known);
   // A compaction may have removed the row of the newest revision.
   const revision = Math.max((await check(snapshot, tracer)).revision, tracer.revision, since?.revision ?? 0);
   const trace = tracer.trace(options.key !== undefined || since !== undefined);
-  if (tracer.hasMark && catalogue.entries.length + catalogue.problems.length === 0)
+  if (tracer.hasMarkerLease && catalogue.entries.length + catalogue.problems.length === 0)
     tell(
       `${place.name} had no backup, though this cluster was backed up before: if that was to this place, its disk is not mounted, or the name is wrong`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
   // Without a mark of its own, this backup leaves the earlier marks as the next one's proof.
-  const proof = { ...containsFields(proven, entries, since?.name), marksServed: corrupt || unmarked ? [] : tracer.marksFound };
-  const nearest = tracer.goesOnFrom(revision);
+  const proof = { ...buildContainmentFields(proven, entries, since?.name), marksServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases };
+  const nearest = tracer.findPredecessor(revision);
   const isLost = entries.some(
-    (e) => e.line !== undefined && lostLines?.has(e.line) === true && nearest !== undefined && historyId(e) === historyId(nearest),
+    (e) => e.line !== undefined && lostLines?.has(e.line) === true && nearest !== undefined && backupHistoryId(e) === backupHistoryId(nearest),
   );
   const from = isLost ? undefined : nearest;
   if (since !== undefined) {
-    const contained = new Contained(entries);
+    const contained = new ContainedBackupSet(entries);
     contained.addContentOf(proof);
-    if (!contained.has(since) || from === undefined || historyId(from) !== historyId(since)) throw new NotContinued(since);
+    if (!contained.has(since) || from === undefined || backupHistoryId(from) !== backupHistoryId(since)) throw new BaseMismatch(since);
   }
   // If the earlier backup has no history id, the new one has none either. Early versions wrote no
   // id.
@@ -76,7 +76,7 @@ export async function findHistory(snapshot: DiskFile, options: HistoryOptions): 
   const [last] = known;
   // The data of a corrupt member says nothing about the history of the cluster.
   if (last !== undefined && !corrupt) {
-    const unclear = !isLost && inOrder(last, { revision, trace });
+    const unclear = !isLost && canPositionPrecede(last, { revision, trace });
     const why = unclear
       ? `nothing shows that this cluster goes on from ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
       : `this cluster does not go on from ${last.name}, revision ${last.revision}: it was made anew or restored since`;
@@ -89,20 +89,20 @@ export async function findHistory(snapshot: DiskFile, options: HistoryOptions): 
  * If no entry has a trace, because other versions wrote them, reads the backup with the highest
  * revision again to create one.
  */
-async function untraced(entries: readonly Entry[], { place, key, check, tell }: HistoryOptions): Promise<(Traced & Entry)[]> {
+async function fingerprintLegacyBackup(entries: readonly Manifest[], { place, key, check, tell }: BackupHistoryOptions): Promise<(FingerprintedBackup & Manifest)[]> {
   const [furthest] = [...entries].sort((a, b) => b.revision - a.revision);
   if (furthest === undefined) return [];
   try {
     const file = await place.open(furthest.name);
     try {
-      const tracer = new Tracer();
+      const tracer = new Fingerprinter();
       await check(furthest.keyId === undefined || key?.open === undefined ? file : key.open(file), tracer);
       return [{ ...furthest, revision: tracer.revision, trace: tracer.trace(false) }];
     } finally {
       file.close();
     }
   } catch (error) {
-    tell(`${furthest.name} cannot be compared with this backup, and is kept apart: ${placeErrorText(error)}`);
+    tell(`${furthest.name} cannot be compared with this backup, and is kept apart: ${describeStorageError(error)}`);
     return [];
   }
 }

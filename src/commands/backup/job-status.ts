@@ -1,7 +1,7 @@
 /** What monitoring sees of `backup run` as a service: whether it works, and its metrics. */
 import type { Clock } from '../../base/clock.ts';
 import { MetricsRegistry } from '../../base/metrics.ts';
-import { type Entry, timeIn } from './catalogue.ts';
+import { type Manifest, timeFromBackupId } from './catalogue.ts';
 import type { RecorderEvent } from './continuous/recorder.ts';
 import type { RecorderState } from './continuous/recorder-state.ts';
 
@@ -10,7 +10,7 @@ const changesLagMsMax = 2 * 60_000;
 /** Added to the time in which the next backup is expected, ms. */
 const backupGraceMs = 5 * 60_000;
 
-export class JobStatus {
+export class BackupJobStatus {
   readonly metrics = new MetricsRegistry();
   readonly #clock: Pick<Clock, 'wall'>;
   readonly #everyMs: number;
@@ -60,7 +60,7 @@ export class JobStatus {
     return undefined;
   }
 
-  backupMade(entry: Entry): void {
+  backupMade(entry: Manifest): void {
     this.#hasAttemptFailed = false;
     this.#storedBytes += entry.bytes;
     this.#backupDurationMs = this.#clock.wall() - entry.timeMs;
@@ -84,9 +84,9 @@ export class JobStatus {
     }
   }
 
-  #noteBackup({ timeMs, since, revision }: Entry): void {
+  #noteBackup({ timeMs, since, revision }: Manifest): void {
     this.#backupMs = timeMs;
-    this.#fullBackupMs = since === undefined ? timeMs : Date.parse(timeIn(since));
+    this.#fullBackupMs = since === undefined ? timeMs : Date.parse(timeFromBackupId(since));
     if (this.#recorder !== undefined && timeMs < this.#storedUntilMs) return;
     this.#storedUntilMs = timeMs;
     this.#revision = revision;

@@ -8,15 +8,15 @@
  * removes nothing either. Periods are in UTC, and weeks begin on Monday.
  */
 import { BackupError } from './backup-error.ts';
-import { Contained, type Provable } from './proof.ts';
-import { historyId, inOrder, type Point, type Trace } from './trace.ts';
+import { ContainedBackupSet, type ContainmentProofFields } from './proof.ts';
+import { backupHistoryId, canPositionPrecede, type StorePosition, type Fingerprint } from './trace.ts';
 
-export interface KeepRule {
+export interface RetentionRule {
   readonly unit: keyof typeof periods;
   readonly count: number;
 }
 
-export interface Dated {
+export interface DatedBackup {
   readonly name: string;
   readonly timeMs: number;
 }
@@ -24,9 +24,9 @@ export interface Dated {
 /**
  * A backup with its position in a history. Within a history, revision and raft index only increase.
  */
-export interface Placed extends Dated {
+export interface PositionedBackup extends DatedBackup {
   readonly revision?: number;
-  readonly trace?: Trace;
+  readonly trace?: Fingerprint;
 }
 
 const hourMs = 3_600_000;
@@ -43,32 +43,32 @@ const periods = {
 } as const;
 
 /** @throws BackupError */
-export function parseKeep(parts: readonly string[]): KeepRule[] {
+export function parseRetentionRules(parts: readonly string[]): RetentionRule[] {
   return parts.map((part) => {
     const m = /^([1-9]\d{0,5})([hdwy])$/.exec(part.trim());
     if (m === null)
       throw new BackupError(`--keep does not know "${part}"`, 'it takes a list such as 24h,7d,4w, of hours, days, weeks and years (y)');
-    return { count: Number(m[1]), unit: m[2] as KeepRule['unit'] };
+    return { count: Number(m[1]), unit: m[2] as RetentionRule['unit'] };
   });
 }
 
 /** Sorts by time, newest first; if times are equal, by name in descending order. */
-export function newestFirst<T extends Dated>(backups: readonly T[]): T[] {
+export function sortNewestFirst<T extends DatedBackup>(backups: readonly T[]): T[] {
   return [...backups].sort((a, b) => b.timeMs - a.timeMs || (a.name < b.name ? 1 : -1));
 }
 
 /** Sorts by content: the backup with most of the history comes first. */
-export function furthestFirst<T extends Placed>(backups: readonly T[]): T[] {
-  return newestFirst(backups).sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0) || (b.trace?.index ?? 0) - (a.trace?.index ?? 0));
+export function sortMostAdvancedFirst<T extends PositionedBackup>(backups: readonly T[]): T[] {
+  return sortNewestFirst(backups).sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0) || (b.trace?.index ?? 0) - (a.trace?.index ?? 0));
 }
 
 /**
  * Returns the names of the backups to keep, given those of one history. Always keeps the one with
  * most of the history, and the one with the latest time.
  */
-export function kept(backups: readonly Placed[], rules: readonly KeepRule[]): Set<string> {
-  const sorted = furthestFirst(backups);
-  const names = new Set([...sorted.slice(0, 1), ...newestFirst(backups).slice(0, 1)].map((b) => b.name));
+export function retainedBackupNames(backups: readonly PositionedBackup[], rules: readonly RetentionRule[]): Set<string> {
+  const sorted = sortMostAdvancedFirst(backups);
+  const names = new Set([...sorted.slice(0, 1), ...sortNewestFirst(backups).slice(0, 1)].map((b) => b.name));
   for (const { unit, count } of rules) {
     const seen = new Set<number>();
     for (const { name, timeMs } of sorted) {
@@ -82,9 +82,9 @@ export function kept(backups: readonly Placed[], rules: readonly KeepRule[]): Se
   return names;
 }
 
-type Historic = Placed & Provable & Parameters<typeof historyId>[0] & { readonly corrupt?: boolean };
+type BackupWithHistory = PositionedBackup & ContainmentProofFields & Parameters<typeof backupHistoryId>[0] & { readonly corrupt?: boolean };
 
-interface Decision<T> {
+interface RetentionDecision<T> {
   /**
    * Backups to remove, those with the least content first. So whenever one is removed, the backup
    * that contains its data still exists.
@@ -101,27 +101,27 @@ interface Decision<T> {
  * A corrupt member may have a higher revision than the others. Its backup must not replace a sound
  * one of the same hour or day.
  */
-const groupOf = (one: Historic): string => `${historyId(one)} ${one.corrupt === true}`;
+const groupOf = (one: BackupWithHistory): string => `${backupHistoryId(one)} ${one.corrupt === true}`;
 
 /**
  * Applies the rules to each history separately. A cluster that was restored or created again has a
  * new history.
  */
-function decide<T extends Historic>(backups: readonly T[], rules: readonly KeepRule[]): Decision<T> {
+function applyRetention<T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): RetentionDecision<T> {
   const histories = new Map<string, T[]>();
-  for (const one of newestFirst(backups)) {
+  for (const one of sortNewestFirst(backups)) {
     const id = groupOf(one);
     histories.set(id, [...(histories.get(id) ?? []), one]);
   }
-  const names = new Set([...histories.values()].flatMap((of) => [...kept(of, rules)]));
+  const names = new Set([...histories.values()].flatMap((of) => [...retainedBackupNames(of, rules)]));
   const staying = backups.filter((one) => names.has(one.name));
-  const contained = new Contained(backups);
+  const contained = new ContainedBackupSet(backups);
   for (const one of staying) contained.addContentOf(one);
   const gone: T[] = [];
   const unproven: T[] = [];
-  for (const one of furthestFirst(backups)) {
+  for (const one of sortMostAdvancedFirst(backups)) {
     if (names.has(one.name)) continue;
-    if (contained.has(one) || isEarlyAndReplaced(one, histories.get(groupOf(one)) ?? [], staying)) gone.unshift(one);
+    if (contained.has(one) || isSupersededLegacyBackup(one, histories.get(groupOf(one)) ?? [], staying)) gone.unshift(one);
     else {
       contained.addContentOf(one);
       staying.push(one);
@@ -132,31 +132,31 @@ function decide<T extends Historic>(backups: readonly T[], rules: readonly KeepR
 }
 
 /** Backups that can be removed. */
-export const notKept = <T extends Historic>(backups: readonly T[], rules: readonly KeepRule[]): readonly T[] => decide(backups, rules).gone;
+export const expiredBackups = <T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): readonly T[] => applyRetention(backups, rules).gone;
 
 /**
  * Backups that no rule keeps, but that stay because nothing proves that a later one contains all
  * their data.
  */
-export const unproven = <T extends Historic>(backups: readonly T[], rules: readonly KeepRule[]): readonly T[] =>
-  decide(backups, rules).unproven;
+export const expiredButUncoveredBackups = <T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): readonly T[] =>
+  applyRetention(backups, rules).unproven;
 
 /**
  * Backups of early versions have no mark that a later snapshot could contain. So compare their
  * order, as far as it is clear. The last of them stays unless a later backup provably contains it.
  * @param history  sorted from newest to oldest
  */
-function isEarlyAndReplaced<T extends Historic>(one: T, history: readonly T[], staying: readonly T[]): boolean {
+function isSupersededLegacyBackup<T extends BackupWithHistory>(one: T, history: readonly T[], staying: readonly T[]): boolean {
   if (one.mark !== undefined) return false;
-  const later = staying.filter((s) => s.mark === undefined && historyId(s) === historyId(one));
-  if (isPoint(one)) return later.some((s) => isPoint(s) && inOrder(one, s));
+  const later = staying.filter((s) => s.mark === undefined && backupHistoryId(s) === backupHistoryId(one));
+  if (hasStorePosition(one)) return later.some((s) => hasStorePosition(s) && canPositionPrecede(one, s));
   const at = history.indexOf(one);
   return (
-    later.some((s) => (s.revision ?? 0) >= (one.revision ?? 0)) && !partsFrom(one, history[at - 1]) && !partsFrom(history[at + 1], one)
+    later.some((s) => (s.revision ?? 0) >= (one.revision ?? 0)) && !divergesFrom(one, history[at - 1]) && !divergesFrom(history[at + 1], one)
   );
 }
 
-const isPoint = (one: Placed): one is Placed & Point => one.trace !== undefined && one.revision !== undefined;
+const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & StorePosition => one.trace !== undefined && one.revision !== undefined;
 
 /**
  * Early versions wrote no trace and did not distinguish histories. If the next backup has a lower
@@ -164,6 +164,6 @@ const isPoint = (one: Placed): one is Placed & Point => one.trace !== undefined 
  * be the last one of the lost cluster. Then keep both, since without the later one nobody could
  * detect this.
  */
-function partsFrom(earlier: Placed | undefined, next: Placed | undefined): boolean {
+function divergesFrom(earlier: PositionedBackup | undefined, next: PositionedBackup | undefined): boolean {
   return earlier !== undefined && earlier.trace === undefined && next !== undefined && (next.revision ?? 0) < (earlier.revision ?? 0);
 }

@@ -1,15 +1,15 @@
 /** Flags for encryption keys, and functions that read these keys. */
 import { readFileSync } from 'node:fs';
-import { decodeText } from '../../base/file-text.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { decodeTextWithBom } from '../../base/file-text.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagSpec } from '../cli/spec.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import type { BackupKey } from './sealed-file.ts';
-import type { Encryption } from './encryption.ts';
-import type { KeyRing } from './key-ring.ts';
-import type { Backups } from './open-place.ts';
-import { keyCandidates, parseKey, parsePassphrase, passphraseCandidates } from './secret-file.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import type { BackupSecretKey } from './sealed-file.ts';
+import type { BackupEncryption } from './encryption.ts';
+import type { DecryptionKeyRing } from './key-ring.ts';
+import type { BackupToolsModule } from './open-place.ts';
+import { encryptionKeyCandidates, parseEncryptionKeyFile, parsePassphrase, passphraseCandidates } from './secret-file.ts';
 
 const secretFlags: readonly FlagSpec[] = [
   {
@@ -51,15 +51,15 @@ export const decryptFlags: readonly FlagSpec[] = [
 const keyCommandMs = 60_000;
 const keyCommandBytesMax = 64 * 1024;
 
-function contentOf(file: string): Buffer {
+function readKeyFile(file: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw new CommandError(ExitCode.IO, ioText(error));
+    throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }
 
-function printedBy(command: string): Buffer {
+function runKeyCommand(command: string): Buffer {
   // Loaded only when needed, since it would slow down the start of every command.
   const { spawnSync } = process.getBuiltinModule('node:child_process');
   const ran = spawnSync('sh', ['-c', command], {
@@ -75,10 +75,10 @@ function printedBy(command: string): Buffer {
 }
 
 /** The lines of a recipients or identities file, without comments. */
-function keyLines(inv: Invocation, flag: string, { isAgeText }: Backups): string[] {
+function keyLines(inv: CommandInvocation, flag: string, { isAgeText }: BackupToolsModule): string[] {
   const file = inv.flags.string(flag);
   if (file === '') return [];
-  const text = decodeText(contentOf(file));
+  const text = decodeTextWithBom(readKeyFile(file));
   if (isAgeText(text))
     throw new CommandError(ExitCode.InvalidInput, `${file} is encrypted itself: \`age --decrypt ${file}\` prints what belongs there`);
   const lines = text
@@ -89,26 +89,26 @@ function keyLines(inv: Invocation, flag: string, { isAgeText }: Backups): string
   return lines;
 }
 
-function refuseEmpty(inv: Invocation, flags: readonly FlagSpec[]): void {
+function refuseEmpty(inv: CommandInvocation, flags: readonly FlagSpec[]): void {
   for (const { name, type } of flags)
-    if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '') throw badArgs(`--${name} is empty`);
+    if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '') throw badArgsError(`--${name} is empty`);
 }
 
-function readKeyBytes(inv: Invocation): Buffer | undefined {
+function readKeyBytes(inv: CommandInvocation): Buffer | undefined {
   const file = inv.flags.string('encryption-key-file');
   const command = inv.flags.string('encryption-key-command');
-  if (file !== '' && command !== '') throw badArgs('--encryption-key-file and --encryption-key-command cannot be given together');
+  if (file !== '' && command !== '') throw badArgsError('--encryption-key-file and --encryption-key-command cannot be given together');
   if (file === '' && command === '') return undefined;
-  return file === '' ? printedBy(command) : contentOf(file);
+  return file === '' ? runKeyCommand(command) : readKeyFile(file);
 }
 
 /** @returns the key, followed by its legacy forms. @throws BackupError if no form is a valid key */
-function keysForReading(inv: Invocation, { BackupKey, BackupError }: Backups): BackupKey[] {
+function keysForReading(inv: CommandInvocation, { BackupSecretKey, BackupError }: BackupToolsModule): BackupSecretKey[] {
   const bytes = readKeyBytes(inv);
   if (bytes === undefined) return [];
-  return keyCandidates(bytes).flatMap((candidate) => {
+  return encryptionKeyCandidates(bytes).flatMap((candidate) => {
     try {
-      return [new BackupKey(candidate)];
+      return [new BackupSecretKey(candidate)];
     } catch (error) {
       if (error instanceof BackupError && !candidate.equals(bytes)) return [];
       throw error;
@@ -116,10 +116,10 @@ function keysForReading(inv: Invocation, { BackupKey, BackupError }: Backups): B
   });
 }
 
-function passphraseForWriting(inv: Invocation): string | undefined {
+function passphraseForWriting(inv: CommandInvocation): string | undefined {
   const file = inv.flags.string('passphrase-file');
   if (file === '') return undefined;
-  const text = parsePassphrase(contentOf(file));
+  const text = parsePassphrase(readKeyFile(file));
   if (text === undefined)
     throw new CommandError(ExitCode.InvalidInput, `${file} is not valid UTF-8: save it as UTF-8, and keep this file for older backups`);
   if (text === '') throw new CommandError(ExitCode.InvalidInput, `${file} is empty`);
@@ -127,10 +127,10 @@ function passphraseForWriting(inv: Invocation): string | undefined {
 }
 
 /** @returns the passphrase, followed by its legacy forms */
-function passphrasesForReading(inv: Invocation): string[] {
+function passphrasesForReading(inv: CommandInvocation): string[] {
   const file = inv.flags.string('passphrase-file');
   if (file === '') return [];
-  const candidates = passphraseCandidates(contentOf(file));
+  const candidates = passphraseCandidates(readKeyFile(file));
   if (candidates.length === 0) throw new CommandError(ExitCode.InvalidInput, `${file} is empty`);
   return candidates;
 }
@@ -142,7 +142,7 @@ function usableIdentities(lines: readonly string[]): readonly string[] {
 }
 
 /** Adds advice to errors about wrong keys. */
-async function withKeys<T>({ BackupError }: Backups, read: () => Promise<T>): Promise<T> {
+async function withKeyErrorAdvice<T>({ BackupError }: BackupToolsModule, read: () => Promise<T>): Promise<T> {
   try {
     return await read();
   } catch (error) {
@@ -151,23 +151,23 @@ async function withKeys<T>({ BackupError }: Backups, read: () => Promise<T>): Pr
 }
 
 /** Returns the encryption for new backups; undefined if no key is given. @throws CommandError */
-export function encryptionOf(inv: Invocation, backups: Backups): Promise<Encryption | undefined> {
-  return withKeys(backups, async () => {
+export function loadBackupEncryption(inv: CommandInvocation, backups: BackupToolsModule): Promise<BackupEncryption | undefined> {
+  return withKeyErrorAdvice(backups, async () => {
     refuseEmpty(inv, encryptFlags);
     const recipients = [...inv.flags.strings('recipient').map((one) => one.trim()), ...keyLines(inv, 'recipients-file', backups)];
     const keyBytes = readKeyBytes(inv);
-    const key = keyBytes === undefined ? undefined : new backups.BackupKey(parseKey(keyBytes));
+    const key = keyBytes === undefined ? undefined : new backups.BackupSecretKey(parseEncryptionKeyFile(keyBytes));
     const phrase = passphraseForWriting(inv);
     // An empty variable in a script must not lead to an unencrypted backup.
     if (inv.flags.given('recipient') && (inv.flags.strings('recipient').length === 0 || recipients.includes('')))
-      throw badArgs('--recipient is empty');
+      throw badArgsError('--recipient is empty');
     if ([key !== undefined, phrase !== undefined, recipients.length > 0].filter(Boolean).length > 1)
-      throw badArgs('backups are encrypted with a secret key, with a passphrase, or for recipients: give flags of one kind');
+      throw badArgsError('backups are encrypted with a secret key, with a passphrase, or for recipients: give flags of one kind');
     if (recipients.length === 0) return phrase === undefined ? key : new backups.AgeEncryption({ passphrase: phrase });
     const encryption = new backups.AgeEncryption({ recipients });
     // `age --decrypt` gives a usable file only for a full backup.
     const needsTsetcd = inv.flags.bool('continuous') || inv.flags.duration('whole-every') > 0;
-    if (needsTsetcd && !recipients.some(backups.isNativeRecipient))
+    if (needsTsetcd && !recipients.some(backups.isNativeAgeRecipient))
       throw new backups.BackupError(
         'continuous and differential backups could not be restored: tsetcd cannot decrypt with keys in hardware',
         'add a recipient from age-keygen, or make only full backups',
@@ -181,12 +181,12 @@ export function encryptionOf(inv: Invocation, backups: Backups): Promise<Encrypt
 }
 
 /** Returns the keys for reading backups. @throws CommandError */
-export function keyRingOf(inv: Invocation, backups: Backups): Promise<KeyRing> {
-  return withKeys(backups, async () => {
+export function loadDecryptionKeyRing(inv: CommandInvocation, backups: BackupToolsModule): Promise<DecryptionKeyRing> {
+  return withKeyErrorAdvice(backups, async () => {
     refuseEmpty(inv, decryptFlags);
     const [key, ...legacyKeys] = keysForReading(inv, backups);
     const [passphrase, ...legacyPassphrases] = passphrasesForReading(inv);
-    return backups.KeyRing.of({
+    return backups.DecryptionKeyRing.of({
       key,
       legacyKeys,
       identities: usableIdentities(keyLines(inv, 'identity-file', backups)),

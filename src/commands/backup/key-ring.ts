@@ -1,19 +1,19 @@
 /** All keys that the user gave to decrypt backups. */
 import type { DiskFile } from '../../base/disk.ts';
-import { ageKeyId, type AgeSecrets, isAge, openAge, recipientOf } from './age-file.ts';
+import { ageKeyId, type AgeSecrets, isAgeFile, openAgeFile, ageIdentityToRecipient } from './age-file.ts';
 import { BackupError } from './backup-error.ts';
-import type { Entry } from './catalogue.ts';
-import { type BackupKey, SealedFile, sealedWith } from './sealed-file.ts';
+import type { Manifest } from './catalogue.ts';
+import { type BackupSecretKey, SecretKeyDecryptingFile, readSecretKeyId } from './sealed-file.ts';
 
 export interface KeyRingOptions extends AgeSecrets {
-  readonly key: BackupKey | undefined;
+  readonly key: BackupSecretKey | undefined;
   /** How earlier releases may have read the same key file. */
-  readonly legacyKeys?: readonly BackupKey[];
+  readonly legacyKeys?: readonly BackupSecretKey[];
   /** Accept unencrypted backups even if keys are given. */
   readonly allowUnencrypted: boolean;
 }
 
-export class KeyRing {
+export class DecryptionKeyRing {
   readonly #options: KeyRingOptions;
   readonly #recipients: readonly string[];
 
@@ -23,8 +23,8 @@ export class KeyRing {
   }
 
   /** @throws BackupError if an identity is invalid */
-  static async of(options: KeyRingOptions): Promise<KeyRing> {
-    return new KeyRing(options, await Promise.all(options.identities.map(recipientOf)));
+  static async of(options: KeyRingOptions): Promise<DecryptionKeyRing> {
+    return new DecryptionKeyRing(options, await Promise.all(options.identities.map(ageIdentityToRecipient)));
   }
 
   get #empty(): boolean {
@@ -33,12 +33,12 @@ export class KeyRing {
   }
 
   /** Whether the backup is encrypted and the user gave no key at all. */
-  lacksKeyFor(entry: Pick<Entry, 'keyId'>): boolean {
+  lacksKeyFor(entry: Pick<Manifest, 'keyId'>): boolean {
     return entry.keyId !== undefined && this.#empty;
   }
 
   /** Whether `check` accepts the backup. */
-  fits(entry: Entry): boolean {
+  fits(entry: Manifest): boolean {
     try {
       this.check(entry);
       return true;
@@ -52,7 +52,7 @@ export class KeyRing {
    * Checks by means of the entry whether these keys can decrypt the backup, so that a wrong key is
    * reported before gigabytes are downloaded. @throws BackupError
    */
-  check({ name, keyId, recipients }: Pick<Entry, 'name' | 'keyId' | 'recipients'>): void {
+  check({ name, keyId, recipients }: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): void {
     const { key, allowUnencrypted, passphrase } = this.#options;
     if (keyId === undefined) {
       if (this.#empty || allowUnencrypted) return;
@@ -82,22 +82,22 @@ export class KeyRing {
    * Returns the snapshot in a backup file. Closing the snapshot closes the file; if this call
    * fails, the file stays open. @throws BackupError
    */
-  async open(file: DiskFile, entry: Pick<Entry, 'name' | 'keyId' | 'recipients'>): Promise<DiskFile> {
+  async open(file: DiskFile, entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): Promise<DiskFile> {
     this.check(entry);
     if (entry.keyId === undefined) return file;
-    if (entry.keyId === ageKeyId) return openAge(file, this.#options);
+    if (entry.keyId === ageKeyId) return openAgeFile(file, this.#options);
     const key = this.#keyWithId(entry.keyId);
     if (key === undefined) throw new BackupError(`${entry.name} is encrypted`);
-    return new SealedFile(file, key);
+    return new SecretKeyDecryptingFile(file, key);
   }
 
-  #keyWithId(id: string): BackupKey | undefined {
+  #keyWithId(id: string): BackupSecretKey | undefined {
     const { key, legacyKeys = [] } = this.#options;
     return [key, ...legacyKeys].find((one) => one?.id === id);
   }
 }
 
 /** Detects the encryption of a file from its first bytes. */
-export function keyIdIn(file: DiskFile): string | undefined {
-  return isAge(file) ? ageKeyId : sealedWith(file);
+export function detectEncryptionKeyId(file: DiskFile): string | undefined {
+  return isAgeFile(file) ? ageKeyId : readSecretKeyId(file);
 }

@@ -1,10 +1,10 @@
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs, ExitCode } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
-import { from, withPlace } from './open-place.ts';
-import { entriesText, entryObject, formatOf } from './print.ts';
+import { badArgsError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+import { backupSourceFlags, withStorage } from './open-place.ts';
+import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
 
-export const list: CommandSpec = {
+export const backupListCommand: CommandSpec = {
   name: 'list',
   summary: 'Show the backups of a place',
   about: [
@@ -14,24 +14,24 @@ export const list: CommandSpec = {
     { command: 'backup list --from=/mnt/backups -w table', about: 'as a table' },
     { command: 'backup list --from=/mnt/backups -w json', about: 'with checksums, for a program' },
   ],
-  flags: [...from],
+  flags: [...backupSourceFlags],
   required: ['from'],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('backup list takes no arguments: the place is given by --from');
-    const format = await formatOf(inv);
-    return withPlace(inv, 'from', async ({ backups, place }) => {
+    if (inv.args.length > 0) throw badArgsError('backup list takes no arguments: the place is given by --from');
+    const format = await parseBackupOutputFormat(inv);
+    return withStorage(inv, 'from', async ({ backups, place }) => {
       const files = await place.list();
-      const { entries, problems } = await backups.readCatalogue(place, files);
-      const spans = await backups.spansIn(place, files, entries);
-      for (const problem of problems) stderr(`left out: ${problem}\n`);
-      if (format !== 'json') for (const span of spans) stderr(`${backups.spanText(span)}\n`);
+      const { entries, problems } = await backups.readBackupCatalog(place, files);
+      const spans = await backups.findRecoveryWindows(place, files, entries);
+      for (const problem of problems) writeStderr(`left out: ${problem}\n`);
+      if (format !== 'json') for (const span of spans) writeStderr(`${backups.formatRecoveryWindow(span)}\n`);
       if (format !== 'json')
-        for (const { name, since } of entries) if (since !== undefined) stderr(`${name} is a differential backup: it needs ${since}\n`);
-      if (entries.length === 0) stderr(`no backup in ${place.name}\n`);
+        for (const { name, since } of entries) if (since !== undefined) writeStderr(`${name} is a differential backup: it needs ${since}\n`);
+      if (entries.length === 0) writeStderr(`no backup in ${place.name}\n`);
       inv.page(
         format === 'json'
-          ? `${JSON.stringify({ backups: entries.map(entryObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`
-          : await entriesText(entries, format),
+          ? `${JSON.stringify({ backups: entries.map(manifestToJsonObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`
+          : await formatManifests(entries, format),
       );
       // If no entry could be read, the place is not empty, so report an error.
       return entries.length === 0 && problems.length > 0 ? ExitCode.Error : 0;

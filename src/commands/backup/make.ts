@@ -6,21 +6,21 @@ import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { DiskFile } from '../../base/disk.ts';
 import { BackupError } from './backup-error.ts';
-import { dataOf, type Entry, entryOf, entryText, newStem, parseEntry } from './catalogue.ts';
-import { Difference } from './difference/difference.ts';
-import { holdWhole } from './difference/whole-backup.ts';
-import type { Encryption, Seal } from './encryption.ts';
-import { findHistory, NotContinued } from './history.ts';
-import type { Place, Stage } from './place.ts';
-import { leaseOf, markOf } from './proof.ts';
-import { RunHold, sweep } from './run-hold.ts';
-import type { Tracer } from './trace.ts';
-import { NotListed, waitListed } from './wait-listed.ts';
+import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId, parseManifest } from './catalogue.ts';
+import { DifferentialBackup } from './difference/difference.ts';
+import { pinBaseFullBackup } from './difference/whole-backup.ts';
+import type { BackupEncryption, BackupEncryptor } from './encryption.ts';
+import { identifyBackupHistory, BaseMismatch } from './history.ts';
+import type { BackupStorage, StagedFile } from './place.ts';
+import { markerToLeaseId, deriveMarkerId } from './proof.ts';
+import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from './run-hold.ts';
+import type { Fingerprinter } from './trace.ts';
+import { FileNotListedError, waitUntilFilesListed } from './wait-listed.ts';
 
-export { NotContinued };
+export { BaseMismatch };
 
 /** What the member reported about itself. */
-export interface Taken {
+export interface SnapshotInfo {
   readonly clusterId: string;
   readonly memberId: string;
   readonly version: string;
@@ -30,10 +30,10 @@ export interface Taken {
   /** The member's data differs from that of other members. */
   readonly corrupt?: boolean;
   /** The whole backup that this one continues. */
-  readonly since?: Entry | undefined;
+  readonly since?: Manifest | undefined;
 }
 
-export interface BaseOptions {
+export interface ChainBaseOptions {
   /** See `HistoryOptions`. */
   readonly lostLines: ReadonlySet<string>;
   /**
@@ -43,15 +43,15 @@ export interface BaseOptions {
   idAt(revision: number): Promise<string>;
 }
 
-export interface MakeOptions {
-  readonly place: Place;
+export interface MakeBackupOptions {
+  readonly place: BackupStorage;
   /** Undefined = no encryption. */
-  readonly key: Encryption | undefined;
+  readonly key: BackupEncryption | undefined;
   readonly timeMs: number;
-  /** See `RunHold`. */
+  /** See `BackupRunHeartbeat`. */
   readonly silenceMs: number;
   /** Set if this backup is the base of a continuous backup. */
-  readonly line?: BaseOptions | undefined;
+  readonly line?: ChainBaseOptions | undefined;
   /**
    * Continue a whole backup that is younger than this, ms, and store only what is new. By default,
    * store everything.
@@ -68,17 +68,17 @@ export interface MakeOptions {
     write: (bytes: Uint8Array) => void,
     restart: () => void,
     mark: bigint,
-    wholeOf: (clusterId: string) => Promise<Entry | undefined>,
-  ): Promise<Taken>;
+    wholeOf: (clusterId: string) => Promise<Manifest | undefined>,
+  ): Promise<SnapshotInfo>;
   /**
    * Reads a whole snapshot, and passes all of it to the tracer. @throws if the snapshot could not
    * be restored
    */
-  check(snapshot: DiskFile, tracer: Tracer): Promise<{ readonly revision: number }>;
+  check(snapshot: DiskFile, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
 }
 
-export interface Made {
-  readonly entry: Entry;
+export interface BackupResult {
+  readonly entry: Manifest;
   /** Number of incomplete backups of other runs that were removed. */
   readonly cleared: number;
   /**
@@ -90,53 +90,53 @@ export interface Made {
   readonly notes?: readonly string[];
 }
 
-const pieceBytes = 1024 * 1024;
+const readChunkBytes = 1024 * 1024;
 /** A smaller difference between clocks is not reported, ms. */
-export const clocksDifferMs = 600_000;
+export const clockSkewWarningMs = 600_000;
 
 /**
  * Compares this machine's clock with that of the place, which is the same for all machines. The
  * user has to find out which one is wrong before a restore depends on it.
  */
-function clockNote({ name }: Place, timeMs: number, placeMs: number): string[] {
-  if (!(Math.abs(placeMs - timeMs) > clocksDifferMs) || !Number.isFinite(placeMs)) return [];
+function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: number): string[] {
+  if (!(Math.abs(placeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(placeMs)) return [];
   const [here, there] = [timeMs, placeMs].map((ms) => new Date(ms).toISOString());
   return [
     `the clock of this machine says ${here}, and that of ${name} ${there}: \`restore --at\` goes by the first, so look which is wrong`,
   ];
 }
 
-/** @throws NotContinued if the backup has to be whole */
-export async function makeBackup(options: MakeOptions): Promise<Made> {
+/** @throws BaseMismatch if the backup has to be whole */
+export async function makeBackup(options: MakeBackupOptions): Promise<BackupResult> {
   const { place, timeMs, silenceMs, wholeEveryMs: everyMs = 0 } = options;
   const began = performance.now();
-  const stem = newStem(timeMs);
-  const hold = new RunHold(place, stem, silenceMs);
+  const stem = newBackupId(timeMs);
+  const hold = new BackupRunHeartbeat(place, stem, silenceMs);
   const notes: string[] = [];
   const tell = (line: string): number => notes.push(line);
-  let stage: Stage | undefined;
+  let stage: StagedFile | undefined;
   let left = false;
   let mayBeSeen = false;
   try {
     const now = await hold.begin();
-    notes.push(...clockNote(place, timeMs, now));
-    const cleared = await sweep(place, await place.list(), now, silenceMs, tell);
+    notes.push(...describeClockSkew(place, timeMs, now));
+    const cleared = await cleanUpKilledBackupRuns(place, await place.list(), now, silenceMs, tell);
     const seal = await options.key?.begin();
-    stage = await place.stage(dataOf(stem));
-    const mark = markOf(dataOf(stem));
-    const wholeOf = async (clusterId: string): Promise<Entry | undefined> =>
-      everyMs === 0 ? undefined : holdWhole(place, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
-    const taken = await write(stage.file, seal, (out, restart) => options.take(out, restart, leaseOf(mark), wholeOf));
-    const { bytes, sha256 } = await digest(stage.file);
+    stage = await place.stage(backupDataFileName(stem));
+    const mark = deriveMarkerId(backupDataFileName(stem));
+    const wholeOf = async (clusterId: string): Promise<Manifest | undefined> =>
+      everyMs === 0 ? undefined : pinBaseFullBackup(place, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
+    const taken = await write(stage.file, seal, (out, restart) => options.take(out, restart, markerToLeaseId(mark), wholeOf));
+    const { bytes, sha256 } = await hashBackupFile(stage.file);
     if (bytes !== taken.bytes || sha256 !== taken.sha256) throw new BackupError(`${place.name} does not give back what was written to it`);
     const snapshot = seal === undefined ? stage.file : seal.reader(stage.file);
-    const newest = taken.since === undefined ? snapshot : Difference.in(snapshot)?.snapshot;
+    const newest = taken.since === undefined ? snapshot : DifferentialBackup.in(snapshot)?.snapshot;
     if (newest === undefined) throw new TypeError('no difference');
-    const { marksServed, ...found } = await findHistory(newest, { ...options, ...taken, lostLines: options.line?.lostLines, tell });
+    const { marksServed, ...found } = await identifyBackupHistory(newest, { ...options, ...taken, lostLines: options.line?.lostLines, tell });
     const line = await options.line?.idAt(found.revision);
     await stage.keep();
-    const text = entryText({
-      name: dataOf(stem),
+    const text = encodeManifest({
+      name: backupDataFileName(stem),
       // Not the time when the run began: `restore --at` must not choose a backup with later writes.
       time: new Date(timeMs + Math.ceil(taken.firstAt - began)).toISOString(),
       clusterId: taken.clusterId,
@@ -155,21 +155,21 @@ export async function makeBackup(options: MakeOptions): Promise<Made> {
       ...(taken.since === undefined ? {} : { since: taken.since.name }),
     });
     hold.check();
-    if (taken.since !== undefined && (await place.stat(taken.since.name)) === undefined) throw new NotContinued(taken.since);
+    if (taken.since !== undefined && (await place.stat(taken.since.name)) === undefined) throw new BaseMismatch(taken.since);
     mayBeSeen = true;
-    await place.write(entryOf(stem), text);
-    await lookForIt(place, stem, bytes);
+    await place.write(manifestFileName(stem), text);
+    await verifyBackupListed(place, stem, bytes);
     stage = undefined;
-    const marksOfCleared = cleared.map((name) => leaseOf(markOf(name)));
-    return { entry: parseEntry(entryOf(stem), text), cleared: cleared.length, marksServed: [...marksServed, ...marksOfCleared], notes };
+    const marksOfCleared = cleared.map((name) => markerToLeaseId(deriveMarkerId(name)));
+    return { entry: parseManifest(manifestFileName(stem), text), cleared: cleared.length, marksServed: [...marksServed, ...marksOfCleared], notes };
   } catch (error) {
     // If something cannot be removed now, a later run removes it.
     const failed = (): boolean => (left = true);
     // Another machine may have seen the entry and removed earlier backups since. So keep this
     // backup, unless the place certainly does not contain its entry.
-    const stays = mayBeSeen && !(error instanceof NotListed) && (await place.stat(entryOf(stem)).catch(failed)) !== undefined;
+    const stays = mayBeSeen && !(error instanceof FileNotListedError) && (await place.stat(manifestFileName(stem)).catch(failed)) !== undefined;
     if (!stays) {
-      await place.remove(entryOf(stem)).catch(failed);
+      await place.remove(manifestFileName(stem)).catch(failed);
       await stage?.abandon().catch(failed);
     }
     throw error;
@@ -180,22 +180,22 @@ export async function makeBackup(options: MakeOptions): Promise<Made> {
 
 /**
  * Checks that the new backup is listed. The backup is complete by now, so a signal to stop, or a
- * place that does not answer, is no error. @throws NotListed
+ * place that does not answer, is no error. @throws FileNotListedError
  */
-async function lookForIt(place: Place, stem: string, bytes: number): Promise<void> {
+async function verifyBackupListed(place: BackupStorage, stem: string, bytes: number): Promise<void> {
   try {
-    if ((await place.stat(dataOf(stem)))?.bytes !== bytes) throw new NotListed(`somebody removed ${dataOf(stem)} from ${place.name}`);
-    await waitListed(place, [entryOf(stem), dataOf(stem)]);
+    if ((await place.stat(backupDataFileName(stem)))?.bytes !== bytes) throw new FileNotListedError(`somebody removed ${backupDataFileName(stem)} from ${place.name}`);
+    await waitUntilFilesListed(place, [manifestFileName(stem), backupDataFileName(stem)]);
   } catch (error) {
-    if (error instanceof NotListed) throw error;
+    if (error instanceof FileNotListedError) throw error;
   }
 }
 
 async function write(
   file: DiskFile,
-  seal: Seal | undefined,
-  take: (write: (bytes: Uint8Array) => void, restart: () => void) => Promise<Taken>,
-): Promise<Taken & { readonly bytes: number; readonly sha256: string; readonly firstAt: number }> {
+  seal: BackupEncryptor | undefined,
+  take: (write: (bytes: Uint8Array) => void, restart: () => void) => Promise<SnapshotInfo>,
+): Promise<SnapshotInfo & { readonly bytes: number; readonly sha256: string; readonly firstAt: number }> {
   let bytes = 0;
   let hash = createHash('sha256');
   const out = (b: Uint8Array): void => {
@@ -228,12 +228,12 @@ async function write(
 }
 
 /** Reads a whole file, and returns its size and SHA-256. */
-export async function digest(
+export async function hashBackupFile(
   file: DiskFile,
   progress?: (bytes: number) => void,
 ): Promise<{ readonly bytes: number; readonly sha256: string }> {
   const hash = createHash('sha256');
-  const piece = Buffer.allocUnsafe(pieceBytes);
+  const piece = Buffer.allocUnsafe(readChunkBytes);
   let bytes = 0;
   for (;;) {
     const n = file.read(piece, bytes);

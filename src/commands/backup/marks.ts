@@ -6,13 +6,13 @@ import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
-import { endpointsOf } from '../cli/client-options.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { clientOf } from '../cluster/each-endpoint.ts';
-import { markSeconds } from './proof.ts';
+import { resolveEndpoints } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { createEndpointClient } from '../cluster/each-endpoint.ts';
+import { markerLeaseTtlSeconds } from './proof.ts';
 
 /** A database grows by whole pages. This is more than a lease needs. */
-const spareBytes = 64 * 1024;
+const headroomBytes = 64 * 1024;
 
 /**
  * @returns whether the cluster has the mark
@@ -20,9 +20,9 @@ const spareBytes = 64 * 1024;
  * @param term  raft term before the snapshot. If it has changed since, the member may have been
  * forced to continue from an older state
  */
-export async function leaveMark(client: Client, lease: bigint, term: number, timeoutMs: number): Promise<boolean> {
+export async function grantMarker(client: Client, lease: bigint, term: number, timeoutMs: number): Promise<boolean> {
   try {
-    const { header } = await client.call(Lease.leaseGrant, { ID: lease, TTL: markSeconds }, { timeoutMs });
+    const { header } = await client.call(Lease.leaseGrant, { ID: lease, TTL: markerLeaseTtlSeconds }, { timeoutMs });
     if (header?.raftTerm === term) return true;
     await client.call(Lease.leaseRevoke, { ID: lease }, { timeoutMs });
   } catch (error) {
@@ -36,8 +36,8 @@ export async function leaveMark(client: Client, lease: bigint, term: number, tim
  * in the whole cluster, and a backup must never cause that. Members before 3.6 do not report their
  * quota.
  */
-export function hasRoom({ dbSize, dbSizeQuota }: Pick<StatusResponse, 'dbSize' | 'dbSizeQuota'>): boolean {
-  return dbSizeQuota <= 0 || dbSize + spareBytes < dbSizeQuota;
+export function hasQuotaForMarkerLease({ dbSize, dbSizeQuota }: Pick<StatusResponse, 'dbSize' | 'dbSizeQuota'>): boolean {
+  return dbSizeQuota <= 0 || dbSize + headroomBytes < dbSizeQuota;
 }
 
 /**
@@ -45,12 +45,12 @@ export function hasRoom({ dbSize, dbSizeQuota }: Pick<StatusResponse, 'dbSize' |
  * once; the first answer is enough. The ids are read from the place, where others may write. So a
  * lease that is not a mark is left alone, since revoking it would delete keys.
  */
-export async function removeMarks(inv: Invocation, leases: readonly bigint[]): Promise<void> {
+export async function revokeMarkerLeases(inv: CommandInvocation, leases: readonly bigint[]): Promise<void> {
   if (leases.length === 0) return;
-  const endpoints = await endpointsOf(inv.flags).catch(() => []);
-  const clients = await Promise.all(endpoints.map((endpoint) => clientOf(inv, endpoint)));
+  const endpoints = await resolveEndpoints(inv.flags).catch(() => []);
+  const clients = await Promise.all(endpoints.map((endpoint) => createEndpointClient(inv, endpoint)));
   try {
-    await Promise.any(clients.map((client) => revokeMarks(client, leases, inv.commandTimeoutMs)));
+    await Promise.any(clients.map((client) => revokeMarkersVia(client, leases, inv.commandTimeoutMs)));
   } catch (error) {
     // If no endpoint answers, the leases simply expire.
     const unexpected = error instanceof AggregateError ? error.errors.find((one) => !(one instanceof RpcError)) : error;
@@ -60,10 +60,10 @@ export async function removeMarks(inv: Invocation, leases: readonly bigint[]): P
   }
 }
 
-async function revokeMarks(client: Client, leases: readonly bigint[], timeoutMs: number): Promise<void> {
+async function revokeMarkersVia(client: Client, leases: readonly bigint[], timeoutMs: number): Promise<void> {
   for (const ID of leases) {
     const { grantedTTL, keys } = await client.call(Lease.leaseTimeToLive, { ID, keys: true }, { timeoutMs });
-    if (grantedTTL !== markSeconds || keys.length > 0) continue;
+    if (grantedTTL !== markerLeaseTtlSeconds || keys.length > 0) continue;
     await client.call(Lease.leaseRevoke, { ID }, { timeoutMs }).catch((error: unknown) => {
       // Another endpoint has already revoked it.
       if (!(error instanceof RpcError) || error.code !== Code.NotFound) throw error;

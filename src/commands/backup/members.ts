@@ -2,18 +2,18 @@
 import { KV, Maintenance } from '../../api/gen/methods.ts';
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Code, RpcError } from '../../api/status.ts';
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { Client } from '../../client/client.ts';
-import { reasonOf } from '../../client/errors.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { rpcFailure, rpcText } from '../cli/rpc-failure.ts';
-import { clientOf, endpointsToAsk } from '../cluster/each-endpoint.ts';
-import { streamSnapshot } from '../cluster/snapshot-stream.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
+import { createEndpointClient, resolveTargetEndpoints } from '../cluster/each-endpoint.ts';
+import { downloadVerifiedSnapshot } from '../cluster/snapshot-stream.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
-import type { Entry } from './catalogue.ts';
-import type { Taken } from './make.ts';
-import { hasRoom, leaveMark } from './marks.ts';
+import { writeStderr } from '../process/output.ts';
+import type { Manifest } from './catalogue.ts';
+import type { SnapshotInfo } from './make.ts';
+import { hasQuotaForMarkerLease, grantMarker } from './marks.ts';
 
 interface Member {
   readonly endpoint: string;
@@ -46,10 +46,10 @@ const revisionsBehindMax = 1000;
  * most work. A member without a leader comes late, since it may lack recent writes. A corrupt one
  * comes last.
  */
-async function membersOf(inv: Invocation, open: Client[]): Promise<Member[]> {
+async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Promise<Member[]> {
   let failed: unknown;
-  const asked = (await endpointsToAsk(inv)).map(async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
-    const client = await clientOf(inv, endpoint);
+  const asked = (await resolveTargetEndpoints(inv)).map(async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
+    const client = await createEndpointClient(inv, endpoint);
     open.push(client);
     try {
       return { endpoint, client, status: await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs }) };
@@ -60,7 +60,7 @@ async function membersOf(inv: Invocation, open: Client[]): Promise<Member[]> {
     }
   });
   const answered = (await Promise.all(asked)).filter((m) => m !== undefined);
-  if (answered.length === 0) throw rpcFailure(failed);
+  if (answered.length === 0) throw rpcErrorToCommandError(failed);
   // Each member reports the alarms of all members.
   const corrupt = new Set(answered.flatMap(({ status }) => status.errors.flatMap(corruptMember)));
   const members = answered.map((m) => ({ ...m, isCorrupt: corrupt.has(0n) || corrupt.has(m.status.header?.memberId ?? 0n) }));
@@ -84,7 +84,7 @@ async function membersOf(inv: Invocation, open: Client[]): Promise<Member[]> {
  * permissions, show that it did. An etcd whose own timeout expires first resets the stream, which
  * is `Canceled`.
  */
-const withoutAnswer: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.Canceled, Code.Unknown]);
+const leaderUnreachableCodes: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.Canceled, Code.Unknown]);
 
 /**
  * Whether the member has applied all writes acknowledged so far. Checked with a linearizable read,
@@ -94,80 +94,80 @@ const withoutAnswer: ReadonlySet<Code> = new Set([Code.Unavailable, Code.Deadlin
 async function isUpToDate({ client, status }: Member, timeoutMs: number): Promise<boolean> {
   if (status.leader === 0n) return false;
   try {
-    await client.call(KV.range, { key: utf8('health'), countOnly: true }, { timeoutMs });
+    await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true }, { timeoutMs });
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
-    return !withoutAnswer.has(error.code) && reasonOf(error.status) !== 'notSupportedForLearner';
+    return !leaderUnreachableCodes.has(error.code) && etcdErrorName(error.status) !== 'notSupportedForLearner';
   }
   return true;
 }
 
 /** Returns the members in order. Those that cannot be shown to be up to date come last. */
-async function* inTurn(members: readonly Member[], timeoutMs: number): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
+async function* upToDateFirst(members: readonly Member[], timeoutMs: number): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
   const doubtful: Member[] = [];
   for (const m of members)
     if (!m.isCorrupt && (await isUpToDate(m, timeoutMs))) yield { ...m, isSure: true };
     else doubtful.push(m);
   for (const m of doubtful) {
-    stderr(`${m.endpoint}: ${doubtOf(m)}\n`);
+    writeStderr(`${m.endpoint}: ${describeSourceProblem(m)}\n`);
     yield { ...m, isSure: false };
   }
 }
 
-function doubtOf({ isCorrupt, status }: Member): string {
+function describeSourceProblem({ isCorrupt, status }: Member): string {
   if (isCorrupt) return 'its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one';
   const why = status.leader === 0n ? 'it knows no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
   return `${why}, so that the newest writes may be missing from its snapshot`;
 }
 
-async function differenceTo(
-  since: Entry,
-  inv: Invocation,
+async function tryDifferentialBackup(
+  since: Manifest,
+  inv: CommandInvocation,
   client: Client,
   write: (bytes: Uint8Array) => void,
   stop: AbortSignal,
 ): Promise<boolean> {
-  const { takeDifference } = await import('./difference/take-difference.ts');
-  return takeDifference(inv, client, { since, write, stop });
+  const { takeDifferentialBackup } = await import('./difference/take-difference.ts');
+  return takeDifferentialBackup(inv, client, { since, write, stop });
 }
 
 const idText = (id: bigint | undefined): string => (id ?? 0n).toString(16);
 
 /** The cluster id in the format that entries use. */
-export async function clusterIdOf(inv: Invocation): Promise<string> {
+export async function fetchClusterIdHex(inv: CommandInvocation): Promise<string> {
   const open: Client[] = [];
   try {
-    return idText((await membersOf(inv, open))[0]?.status.header?.clusterId);
+    return idText((await rankSnapshotSources(inv, open))[0]?.status.header?.clusterId);
   } finally {
     for (const client of open) client.close();
   }
 }
 
 /**
- * Gets a snapshot, or what is new since a whole backup. @param wholeOf  see `MakeOptions.take`
+ * Gets a snapshot, or what is new since a whole backup. @param wholeOf  see `MakeBackupOptions.take`
  */
-export async function takeSnapshot(
-  inv: Invocation,
+export async function fetchSnapshotFromBestMember(
+  inv: CommandInvocation,
   write: (bytes: Uint8Array) => void,
   restart: () => void,
   stop: AbortSignal,
   mark: bigint,
-  wholeOf = async (_clusterId: string): Promise<Entry | undefined> => undefined,
-): Promise<Taken> {
+  wholeOf = async (_clusterId: string): Promise<Manifest | undefined> => undefined,
+): Promise<SnapshotInfo> {
   const open: Client[] = [];
   try {
-    const members = await membersOf(inv, open);
+    const members = await rankSnapshotSources(inv, open);
     let left = members.length;
-    for await (const { endpoint, client, status, isSure, isCorrupt } of inTurn(members, inv.commandTimeoutMs))
+    for await (const { endpoint, client, status, isSure, isCorrupt } of upToDateFirst(members, inv.commandTimeoutMs))
       try {
         left--;
         const clusterId = idText(status.header?.clusterId);
         const whole = isSure ? await wholeOf(clusterId) : undefined;
-        const isContinued = whole !== undefined && (await differenceTo(whole, inv, client, write, stop));
-        if (!isContinued) await streamSnapshot(inv, client, write, stop);
+        const isContinued = whole !== undefined && (await tryDifferentialBackup(whole, inv, client, write, stop));
+        if (!isContinued) await downloadVerifiedSnapshot(inv, client, write, stop);
         // A member without a connection to the leader could not grant the lease, and would only
         // wait.
-        const marked = isSure && hasRoom(status) && (await leaveMark(client, mark, status.raftTerm, inv.commandTimeoutMs));
+        const marked = isSure && hasQuotaForMarkerLease(status) && (await grantMarker(client, mark, status.raftTerm, inv.commandTimeoutMs));
         return {
           clusterId,
           memberId: idText(status.header?.memberId),
@@ -180,7 +180,7 @@ export async function takeSnapshot(
       } catch (error) {
         const another = error instanceof RpcError || error instanceof CommandError;
         if (!another || left === 0) throw error;
-        stderr(`${endpoint}: ${rpcText(error)}; asking another member\n`);
+        writeStderr(`${endpoint}: ${formatRpcError(error)}; asking another member\n`);
         restart();
       }
     throw new TypeError('no member');

@@ -1,15 +1,15 @@
 /** Serves `/metrics`, `/readyz` and `/livez` for `backup run --listen-metrics-urls`. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { JobStatus } from './job-status.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { BackupJobStatus } from './job-status.ts';
 
 /** Scrapers and probes need a few. More would take descriptors from the backups. */
 const connectionsMax = 64;
 const idleMsMax = 60_000;
 
 /** @returns a function that closes the listeners. @throws CommandError for an invalid URL, or if it cannot listen */
-export async function serveMetrics(urls: readonly string[], status: JobStatus): Promise<() => void> {
+export async function serveBackupMetrics(urls: readonly string[], status: BackupJobStatus): Promise<() => void> {
   const addresses = urls.map(parseListenUrl);
   const servers: Server[] = [];
   const close = (): void => {
@@ -33,7 +33,7 @@ export async function serveMetrics(urls: readonly string[], status: JobStatus): 
   return close;
 }
 
-function respond(path: string, status: JobStatus): readonly [code: number, body: string] {
+function respond(path: string, status: BackupJobStatus): readonly [code: number, body: string] {
   if (path === '/metrics') return [200, status.metrics.text()];
   if (path === '/livez') return [200, 'ok\n'];
   if (path !== '/readyz') return [404, 'not found; use /metrics, /readyz or /livez\n'];
@@ -44,6 +44,6 @@ function respond(path: string, status: JobStatus): readonly [code: number, body:
 function parseListenUrl(text: string): { readonly host: string; readonly port: number } {
   const [, host, port] = /^http:\/\/(\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})\/?$/i.exec(text.trim()) ?? [];
   if (host === undefined || !(Number(port) >= 1 && Number(port) <= 65_535))
-    throw badArgs(`--listen-metrics-urls takes URLs such as http://127.0.0.1:2382, not ${JSON.stringify(text)}`);
+    throw badArgsError(`--listen-metrics-urls takes URLs such as http://127.0.0.1:2382, not ${JSON.stringify(text)}`);
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) };
 }

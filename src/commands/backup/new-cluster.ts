@@ -2,13 +2,13 @@
 import { AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
-import type { NewMember } from '../../server/offline/restore.ts';
-import type { Flags } from '../cli/flags.ts';
-import { shellWord } from '../cluster/doctor/remedy-line.ts';
-import { newMember, newMemberFlags } from '../util/snapshot.ts';
+import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import { quoteShellWord } from '../cluster/doctor/remedy-line.ts';
+import { parseRestoreMemberFlags, restoreMemberFlags } from '../util/snapshot.ts';
 
 /** The data with which the new cluster begins. */
-export interface Start {
+export interface RestoredClusterOrigin {
   /** Name of the backup. */
   readonly name: string;
   /** Set if the state is from the changes of a continuous backup, not from the backup itself. */
@@ -21,7 +21,7 @@ const advisedBump = 1_000_000_000;
 /** Above this share of the quota, the first writes may exceed it. */
 const quotaShareMax = 0.9;
 
-export const memberFlags = newMemberFlags.map((flag) =>
+export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
   flag.name === tokenFlag ? { ...flag, usage: `${flag.usage}; with --initial-cluster, the backup's name by default` } : flag,
 );
 
@@ -31,15 +31,15 @@ export const memberFlags = newMemberFlags.map((flag) =>
  * running, it would bring back old data. The cluster token prevents both. By default, it is derived
  * from the backup's name, unless the new member cannot be reached from other machines.
  */
-export function memberOf(flags: Flags, { name, revision }: Start): NewMember {
-  const member = newMember(flags);
+export function parseRestoredMember(flags: ParsedFlags, { name, revision }: RestoredClusterOrigin): RestoredMemberOptions {
+  const member = parseRestoreMemberFlags(flags);
   if (!flags.given('initial-cluster') || flags.given(tokenFlag)) return member;
   const token = revision === undefined ? name : `${name}@${revision}`;
   return { ...member, initialClusterToken: member.bumpRevision > 0 ? `${token}+${member.bumpRevision}` : token };
 }
 
 /** The peer URLs of each other member of the new cluster, by name. */
-export function otherMembers({ name: own, initialCluster }: NewMember): Map<string, string[]> {
+export function peerUrlsOfOtherMembers({ name: own, initialCluster }: RestoredMemberOptions): Map<string, string[]> {
   const members = new Map<string, string[]>();
   for (const [, name = '', url = ''] of initialCluster.matchAll(/([^,=]+)=([^,]*)/g))
     if (name !== own) members.set(name, [...(members.get(name) ?? []), url]);
@@ -51,14 +51,14 @@ export function otherMembers({ name: own, initialCluster }: NewMember): Map<stri
  * @param selection  flags that select this state, whatever is added to the backups meanwhile
  * @param repeated  names of the flags that are repeated if they were given
  */
-export function adviseOnMembers(flags: Flags, member: NewMember, selection: readonly string[], repeated: readonly string[]): string[] {
-  const flag = (name: string, value: string): string => `--${name}=${shellWord(value)}`;
+export function adviseOnRestoringPeers(flags: ParsedFlags, member: RestoredMemberOptions, selection: readonly string[], repeated: readonly string[]): string[] {
+  const flag = (name: string, value: string): string => `--${name}=${quoteShellWord(value)}`;
   const given = (names: readonly string[]): string[] => names.filter((name) => flags.given(name));
   const common = given([...repeated, 'bump-revision', 'mark-compacted', 'initial-cluster', tokenFlag]).map((name) =>
     flags.bool(name) ? `--${name}` : flag(name, flags.typed(name)),
   );
-  const commands = [...otherMembers(member)].map(([name, urls]) => {
-    const dirs = given(['data-dir', 'wal-dir']).map((dir) => flag(dir, renameIn(flags.string(dir), member.name, name)));
+  const commands = [...peerUrlsOfOtherMembers(member)].map(([name, urls]) => {
+    const dirs = given(['data-dir', 'wal-dir']).map((dir) => flag(dir, replaceMemberNameInPath(flags.string(dir), member.name, name)));
     const own = [flag('name', name), flag('initial-advertise-peer-urls', urls.join(',')), ...dirs];
     return `  ${['tsetcd backup restore', ...selection, ...common, ...own].join(' ')}`;
   });
@@ -68,14 +68,14 @@ export function adviseOnMembers(flags: Flags, member: NewMember, selection: read
 }
 
 /** Replaces a member's name where it ends the name of a directory, as in `/data/m1.etcd` or `/data/etcd-m1/wal`. */
-function renameIn(path: string, from: string, to: string): string {
+function replaceMemberNameInPath(path: string, from: string, to: string): string {
   const escaped = from.replace(/[^\w]/g, '\\$&');
   // In /var/lib/etcd, the last word does not mean a member that happens to be called so.
   return from === 'etcd' ? path : path.replace(new RegExp(`(?<=^|[/_-])${escaped}(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
 }
 
 /** @param quotaBytes  that of the cluster that was backed up, if known */
-export function adviseOnSize(sizeBytes: number, revision: number, quotaBytes = defaultQuotaBytes): string[] {
+export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = defaultQuotaBytes): string[] {
   const size = `the restored store has ${humanBytes(sizeBytes)}`;
   if (sizeBytes > quotaBytes * quotaShareMax)
     return [
@@ -89,7 +89,7 @@ export function adviseOnSize(sizeBytes: number, revision: number, quotaBytes = d
  * Clients that have seen a later revision keep their caches, and their watches miss the next changes.
  * @param seen  the highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded
  */
-export function adviseOnBump(revision: number, seen: number | undefined, bump: number): string[] {
+export function adviseOnRevisionBump(revision: number, seen: number | undefined, bump: number): string[] {
   if (seen === undefined ? bump > 0 : seen <= revision || seen < revision + bump) return [];
   const remedy = `restore all members with --bump-revision=${advisedBump} --mark-compacted, and restart those clients`;
   return [

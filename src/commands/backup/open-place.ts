@@ -1,18 +1,18 @@
 /** Code that all backup commands share: it opens the place, and turns errors into messages. */
-import type { Invocation } from '../cli/invocation.ts';
-import { type Progress, progress } from '../cli/progress.ts';
-import { rpcFailure } from '../cli/rpc-failure.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { type ProgressIndicator, startProgressIndicator } from '../cli/progress.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { FlagSpec } from '../cli/spec.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
 import type * as offlineTools from '../util/offline.ts';
-import { dataDirOf } from '../util/run-tool.ts';
+import { dataDirFromFlags } from '../util/run-tool.ts';
 import type * as backupTools from './backups.ts';
-import type { Place } from './place.ts';
+import type { BackupStorage } from './place.ts';
 
-export type Backups = typeof backupTools;
-type Offline = typeof offlineTools;
-type Tool = ReturnType<Offline['realTool']>;
+export type BackupToolsModule = typeof backupTools;
+type OfflineToolsModule = typeof offlineTools;
+type OfflineToolContext = ReturnType<OfflineToolsModule['createOfflineToolContext']>;
 
 const s3Endpoint: FlagSpec = {
   name: 's3-endpoint',
@@ -22,11 +22,11 @@ const s3Endpoint: FlagSpec = {
 };
 
 /** For commands that read backups, and for the one that makes them. */
-export const from: readonly FlagSpec[] = [
+export const backupSourceFlags: readonly FlagSpec[] = [
   { name: 'from', type: 'string', value: 'PLACE', usage: 'folder with the backups, or s3://BUCKET/PREFIX', complete: 'files' },
   s3Endpoint,
 ];
-export const to: readonly FlagSpec[] = [
+export const backupDestinationFlags: readonly FlagSpec[] = [
   { name: 'to', type: 'string', value: 'PLACE', usage: 'folder for the backups, or s3://BUCKET/PREFIX', complete: 'files' },
   s3Endpoint,
 ];
@@ -39,18 +39,18 @@ export const clusterIdFlag: FlagSpec = {
 };
 
 /** For commands that read a single backup. */
-export const whichFlags: readonly FlagSpec[] = [
+export const backupSelectionFlags: readonly FlagSpec[] = [
   { name: 'at', type: 'string', value: 'TIME', usage: 'as it was then, such as 2026-01-31T08:00Z, or 36h for so long ago' },
   { name: 'backup', type: 'string', value: 'NAME', usage: 'this one' },
   clusterIdFlag,
   { name: 'revision', type: 'int', usage: 'as it was at this revision' },
 ];
 
-export interface Opened {
-  readonly backups: Backups;
-  readonly offline: Offline;
-  readonly tool: Tool;
-  readonly place: Place;
+export interface BackupContext {
+  readonly backups: BackupToolsModule;
+  readonly offline: OfflineToolsModule;
+  readonly tool: OfflineToolContext;
+  readonly place: BackupStorage;
   /** Removes the progress line from the terminal, so that something can be printed. */
   quiet(): void;
 }
@@ -58,13 +58,13 @@ export interface Opened {
 /**
  * Shows the progress of one operation at a time. Shows nothing until an operation reports progress.
  */
-class Meter {
-  readonly #inv: Invocation;
+class ProgressMeter {
+  readonly #inv: CommandInvocation;
   #what = '';
-  #shown: Promise<Progress> | undefined;
-  #meter: Progress | undefined;
+  #shown: Promise<ProgressIndicator> | undefined;
+  #meter: ProgressIndicator | undefined;
 
-  constructor(inv: Invocation) {
+  constructor(inv: CommandInvocation) {
     this.#inv = inv;
   }
 
@@ -72,7 +72,7 @@ class Meter {
     if (what !== this.#what) this.end();
     this.#what = what;
     if (this.#shown === undefined) {
-      const shown = progress(this.#inv, what);
+      const shown = startProgressIndicator(this.#inv, what);
       this.#shown = shown;
       void shown.then((meter) => (this.#shown === shown ? (this.#meter = meter) : meter.end()));
     }
@@ -87,30 +87,30 @@ class Meter {
 }
 
 /** Converts an error to one with a message for the user. Returns programming errors unchanged. */
-export function failure(error: unknown, { BackupError }: Backups, { OfflineError }: Offline): unknown {
-  if (error instanceof BackupError || error instanceof OfflineError)
+export function toBackupCommandError(error: unknown, { BackupError }: BackupToolsModule, { OfflineToolError }: OfflineToolsModule): unknown {
+  if (error instanceof BackupError || error instanceof OfflineToolError)
     return new CommandError(ExitCode.Error, error.message, { cause: error });
   const { code, path, op, syscall } = Object(error) as NodeJS.ErrnoException & { op?: string };
   // An error of the file system.
   if (error instanceof Error && !(error instanceof CommandError) && typeof code === 'string' && (op ?? syscall) !== undefined)
-    return new CommandError(ExitCode.IO, ioText(Object.assign(new Error(error.message), { code, path, syscall: op ?? syscall })));
-  return rpcFailure(error);
+    return new CommandError(ExitCode.IO, formatIoError(Object.assign(new Error(error.message), { code, path, syscall: op ?? syscall })));
+  return rpcErrorToCommandError(error);
 }
 
 /** @param flag  name of the flag that contains the place */
-export async function withPlace<T>(
-  inv: Invocation,
+export async function withStorage<T>(
+  inv: CommandInvocation,
   flag: 'to' | 'from',
-  work: (opened: Opened) => Promise<T>,
+  work: (opened: BackupContext) => Promise<T>,
   { make = false, stop }: { readonly make?: boolean; readonly stop?: AbortSignal } = {},
 ): Promise<T> {
   const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
   const name = inv.flags.string(flag);
-  if (name === '') throw badArgs(`--${flag} is empty: it takes a folder, or s3://BUCKET/PREFIX`);
-  const meter = new Meter(inv);
+  if (name === '') throw badArgsError(`--${flag} is empty: it takes a folder, or s3://BUCKET/PREFIX`);
+  const meter = new ProgressMeter(inv);
   try {
-    const tool = offline.realTool(0, (p) => meter.update(p.what, p.bytes, p.totalBytes), dataDirOf(inv));
-    const place = await backups.openPlace(name, {
+    const tool = offline.createOfflineToolContext(0, (p) => meter.update(p.what, p.bytes, p.totalBytes), dataDirFromFlags(inv));
+    const place = await backups.openBackupStorage(name, {
       disk: tool.disk,
       make,
       s3Endpoint: inv.flags.string('s3-endpoint'),
@@ -120,14 +120,14 @@ export async function withPlace<T>(
     });
     return await work({ backups, offline, tool: { ...tool, log: tool.storageLog }, place, quiet: () => meter.end() });
   } catch (error) {
-    throw failure(error, backups, offline);
+    throw toBackupCommandError(error, backups, offline);
   } finally {
     meter.end();
   }
 }
 
 /** Value of `--at` in ms; undefined if not given. */
-export async function atMs(inv: Invocation): Promise<number | undefined> {
+export async function parseAtFlagMs(inv: CommandInvocation): Promise<number | undefined> {
   if (!inv.flags.given('at')) return undefined;
   const { parsePastTime } = await import('../cli/time-flag.ts');
   return parsePastTime(inv.flags.string('at')).epochMs;

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 
 /** Resolves after `ms`, or as soon as the signal is aborted. Removes its listener, since a service calls this for years. */
-export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+export function sleepUnlessAborted(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const end = (): void => {

@@ -1,7 +1,7 @@
 /** Where backups are stored: a folder, or a bucket of an S3 service. */
 import type { DiskFile } from '../../base/disk.ts';
 
-export interface Stored {
+export interface StorageFileInfo {
   readonly name: string;
   readonly bytes: number;
   /** When the file was last written, by the clock of the place; `Infinity` if unknown. */
@@ -11,7 +11,7 @@ export interface Stored {
 }
 
 /** A file that is being written. */
-export interface Stage {
+export interface StagedFile {
   readonly file: DiskFile;
   /**
    * Makes the file durable under its final name. Before this call, no file of that name is visible.
@@ -22,32 +22,32 @@ export interface Stage {
 }
 
 /** Extension of files that are not complete yet. */
-export const partEnd = '.part';
+export const partialFileSuffix = '.part';
 
-export interface Place {
+export interface BackupStorage {
   /** The name to show to the user. */
   readonly name: string;
   /**
    * Lists all files whose names begin like those of backups, including incomplete ones (with
-   * `partEnd`).
+   * `partialFileSuffix`).
    */
-  list(): Promise<Stored[]>;
-  stat(name: string): Promise<Stored | undefined>;
+  list(): Promise<StorageFileInfo[]>;
+  stat(name: string): Promise<StorageFileInfo | undefined>;
   /**
    * Reads a small file; undefined if it does not exist. @throws BackupError if it is larger than
-   * `smallBytesMax`
+   * `smallFileBytesMax`
    */
   read(name: string): Promise<Uint8Array | undefined>;
   /** Writes a small file atomically and durably. */
   write(name: string, bytes: Uint8Array): Promise<void>;
   /** Does nothing if the file does not exist. */
   remove(name: string): Promise<void>;
-  stage(name: string): Promise<Stage>;
+  stage(name: string): Promise<StagedFile>;
   /** Opens a large file for random access. */
   open(name: string): Promise<DiskFile>;
 }
 
-export const smallBytesMax = 64 * 1024;
+export const smallFileBytesMax = 64 * 1024;
 
 /** Reports the progress of transfers of large files. */
-export type PlaceProgress = (what: 'upload' | 'download', bytes: number, totalBytes: number) => void;
+export type StorageTransferProgress = (what: 'upload' | 'download', bytes: number, totalBytes: number) => void;

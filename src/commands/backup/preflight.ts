@@ -5,27 +5,27 @@
  */
 import { statSync } from 'node:fs';
 import { parseEndpoint } from '../../client/options.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { failure, withPlace } from './open-place.ts';
-import { formatOf } from './print.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { toBackupCommandError, withStorage } from './open-place.ts';
+import { parseBackupOutputFormat } from './print.ts';
 
 /** @throws CommandError, the same as a single run would */
-export async function checkServiceSettings(inv: Invocation): Promise<void> {
-  await formatOf(inv);
+export async function checkBackupServiceSettings(inv: CommandInvocation): Promise<void> {
+  await parseBackupOutputFormat(inv);
   const location = inv.flags.string('to');
   // A missing directory may be a disk that is not mounted yet. A URL, a file or an empty name is a mistake.
   const isDirectory = /^([a-z][a-z0-9+.-]+:|$)/i.test(location) ? false : isDirectoryOrMissing(location);
-  if (!isDirectory) await withPlace(inv, 'to', async () => undefined);
+  if (!isDirectory) await withStorage(inv, 'to', async () => undefined);
   try {
-    const options = await clientOptions(inv.flags);
+    const options = await clientOptionsFromFlags(inv.flags);
     options.endpoints.forEach(checkEndpoint);
     if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
   } catch (error) {
     const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
     const isLookup = inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
-    if (!isLookup) throw failure(error, backups, offline);
+    if (!isLookup) throw toBackupCommandError(error, backups, offline);
   }
 }
 
@@ -33,7 +33,7 @@ function checkEndpoint(endpoint: string): void {
   try {
     parseEndpoint(endpoint, false);
   } catch (error) {
-    throw error instanceof TypeError ? badArgs(`--endpoints: ${error.message}`) : error;
+    throw error instanceof TypeError ? badArgsError(`--endpoints: ${error.message}`) : error;
   }
 }
 

@@ -1,20 +1,20 @@
 /** Formats backups as rows, for the output of `run`, `list` and `restore`. */
 import { humanBytes } from '../../base/human-bytes.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import type { Entry } from './catalogue.ts';
+import type { Manifest } from './catalogue.ts';
 
 const header = ['name', 'time', 'revision', 'size', 'version', 'cluster', 'encrypted'];
 
 /** Checks the output format before the command does anything. @throws CommandError */
-export async function formatOf(inv: Invocation): Promise<'simple' | 'json' | 'table'> {
+export async function parseBackupOutputFormat(inv: CommandInvocation): Promise<'simple' | 'json' | 'table'> {
   const { format } = await inv.printer();
   if (format !== 'simple' && format !== 'json' && format !== 'table')
     throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
   return format;
 }
 
-const row = (e: Entry): string[] => [
+const row = (e: Manifest): string[] => [
   e.name,
   e.time,
   String(e.revision),
@@ -24,7 +24,7 @@ const row = (e: Entry): string[] => [
   String(e.keyId !== undefined),
 ];
 
-export function entryObject({
+export function manifestToJsonObject({
   format: _format,
   timeMs: _timeMs,
   trace: _trace,
@@ -33,12 +33,12 @@ export function entryObject({
   contains: _contains,
   containsNeeded: _needed,
   ...rest
-}: Entry): object {
+}: Manifest): object {
   return rest;
 }
 
-export async function entriesText(entries: readonly Entry[], format: 'simple' | 'table'): Promise<string> {
+export async function formatManifests(entries: readonly Manifest[], format: 'simple' | 'table'): Promise<string> {
   if (format === 'simple') return entries.map((e) => `${row(e).join(', ')}\n`).join('');
-  const { fittedBox } = await import('../printers/box.ts');
-  return fittedBox(header, entries.map(row), process.stdout.columns);
+  const { renderFittedBoxTable } = await import('../printers/box.ts');
+  return renderFittedBoxTable(header, entries.map(row), process.stdout.columns);
 }

@@ -29,9 +29,9 @@ const idDigits = 16;
 /**
  * Longer than a month, for users who make one backup a month. The next backup revokes the lease.
  */
-export const markSeconds = 40 * 24 * 3600;
+export const markerLeaseTtlSeconds = 40 * 24 * 3600;
 
-export interface Provable {
+export interface ContainmentProofFields {
   readonly sha256?: string;
   /** Lease id, 16 hexadecimal digits. Absent in entries of early versions. */
   readonly mark?: string;
@@ -49,37 +49,37 @@ export interface Provable {
   readonly containsNeeded?: string;
 }
 
-const idOf = ({ sha256 = '' }: Provable): string => sha256.slice(0, idDigits);
-const idsIn = ({ contains = '', containsNeeded = '' }: Provable): string[] =>
+const idOf = ({ sha256 = '' }: ContainmentProofFields): string => sha256.slice(0, idDigits);
+const parseContainedIds = ({ contains = '', containsNeeded = '' }: ContainmentProofFields): string[] =>
   [contains, containsNeeded].flatMap((text) => (text === '' ? [] : text.split(',')));
 
 /**
  * @param name  the backup's file name, which has a random part
  * @returns 16 hexadecimal digits that form a positive int64, as required for lease ids
  */
-export function markOf(name: string): string {
+export function deriveMarkerId(name: string): string {
   const hash = createHash('sha256').update(name).digest('hex');
   const id = BigInt.asUintN(63, BigInt(`0x${hash.slice(0, idDigits)}`)) || 1n;
   return id.toString(16).padStart(idDigits, '0');
 }
 
-export const leaseOf = (mark: string): bigint => BigInt(`0x${mark}`);
+export const markerToLeaseId = (mark: string): bigint => BigInt(`0x${mark}`);
 
 /** The set of backups that given backups contain. */
-export class Contained {
+export class ContainedBackupSet {
   readonly #ids = new Set<string>();
-  readonly #listed: ReadonlyMap<string, Provable>;
+  readonly #listed: ReadonlyMap<string, ContainmentProofFields>;
 
   /** @param listed  all backups whose entries may list further ones */
-  constructor(listed: readonly Provable[]) {
+  constructor(listed: readonly ContainmentProofFields[]) {
     this.#listed = new Map(listed.map((one) => [idOf(one), one]));
   }
 
   /** Adds all backups that this one contains, but not this one itself. */
-  addContentOf(backup: Provable): void {
+  addContentOf(backup: ContainmentProofFields): void {
     const open = [backup];
     for (let one = open.pop(); one !== undefined; one = open.pop())
-      for (const id of idsIn(one)) {
+      for (const id of parseContainedIds(one)) {
         if (this.#ids.has(id)) continue;
         this.#ids.add(id);
         const next = this.#listed.get(id);
@@ -87,13 +87,13 @@ export class Contained {
       }
   }
 
-  has(backup: Provable): boolean {
+  has(backup: ContainmentProofFields): boolean {
     return this.#ids.has(idOf(backup));
   }
 }
 
 /** Whether a backup's own entry lists another one as contained. */
-export const contains = (backup: Provable, other: Provable): boolean => idsIn(backup).includes(idOf(other));
+export const manifestListsAsContained = (backup: ContainmentProofFields, other: ContainmentProofFields): boolean => parseContainedIds(backup).includes(idOf(other));
 
 /**
  * Returns the `contains` fields of a new entry.
@@ -101,12 +101,12 @@ export const contains = (backup: Provable, other: Provable): boolean => idsIn(ba
  * @param listed  all backups in the place, sorted from newest to oldest
  * @param since  the whole backup that the new one continues
  */
-export function containsFields<T extends Provable & { readonly name: string; readonly since?: string }>(
-  found: readonly Provable[],
+export function buildContainmentFields<T extends ContainmentProofFields & { readonly name: string; readonly since?: string }>(
+  found: readonly ContainmentProofFields[],
   listed: readonly T[],
   since?: string,
-): Pick<Provable, 'contains' | 'containsNeeded'> {
-  const contained = new Contained(listed);
+): Pick<ContainmentProofFields, 'contains' | 'containsNeeded'> {
+  const contained = new ContainedBackupSet(listed);
   contained.addContentOf({ contains: found.map(idOf).join(',') });
   const needed = new Set([since, ...listed.map((one) => one.since)]);
   const all = listed.filter((one) => contained.has(one)).slice(0, containedMax);

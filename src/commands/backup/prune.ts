@@ -1,100 +1,100 @@
 import type { CommandSpec } from '../cli/spec.ts';
-import { guardFlags, mayProceed } from '../cli/confirm.ts';
-import { counted } from '../cli/words.ts';
-import { badArgs, ExitCode } from '../process/exit.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { type Backups, from, withPlace } from './open-place.ts';
-import type { Entry } from './catalogue.ts';
-import type { KeepRule } from './keep.ts';
-import type { Place } from './place.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { badArgsError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { type BackupToolsModule, backupSourceFlags, withStorage } from './open-place.ts';
+import type { Manifest } from './catalogue.ts';
+import type { RetentionRule } from './keep.ts';
+import type { BackupStorage } from './place.ts';
 
 /** How many small files are removed at the same time. */
-const removedAtOnce = 16;
+const removalConcurrency = 16;
 
-interface Old {
+interface PruneOptions {
   readonly clusterId: string;
   /** The backup that was just made. It is kept regardless of the rules. */
-  readonly made?: Entry;
+  readonly made?: Manifest;
   readonly tell: (line: string) => void;
   /** Stops after the current backup. */
   readonly stop?: AbortSignal;
 }
 
-interface Gone {
+interface ExpiredFiles {
   /** All entries that were there. */
-  readonly known: readonly Entry[];
+  readonly known: readonly Manifest[];
   /** Backups that the rules do not keep; the rules apply to each history separately. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly Manifest[];
   /** Pieces of continuous backups. */
   readonly pieces: readonly string[];
 }
 
-async function old(backups: Backups, place: Place, rules: readonly KeepRule[], { clusterId, made, tell }: Old): Promise<Gone> {
+async function findExpiredFiles(backups: BackupToolsModule, place: BackupStorage, rules: readonly RetentionRule[], { clusterId, made, tell }: PruneOptions): Promise<ExpiredFiles> {
   const files = await place.list();
-  const { entries, problems, incomplete = [] } = await backups.readCatalogue(place, files);
+  const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(place, files);
   for (const problem of problems) tell(`left alone: ${problem}\n`);
   const asked = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
-  const { bases, gone: pieces } = backups.lineNeeds(asked, files, rules, await backups.incompleteLines(place, files, entries));
-  const mayGo = (e: Entry): boolean => e.name !== made?.name && !bases.has(e.name);
-  const doubtful = backups.unproven(asked, rules).filter(mayGo);
+  const { bases, gone: pieces } = backups.planChainRetention(asked, files, rules, await backups.findChainsMissingManifest(place, files, entries));
+  const mayGo = (e: Manifest): boolean => e.name !== made?.name && !bases.has(e.name);
+  const doubtful = backups.expiredButUncoveredBackups(asked, rules).filter(mayGo);
   const [first] = doubtful;
   if (first !== undefined) {
     const which = doubtful.length === 1 ? first.name : `${doubtful.length} old backups, the newest ${first.name}`;
     tell(`kept ${which}: nothing proves that a later backup has all that is in ${doubtful.length === 1 ? 'it' : 'them'}\n`);
   }
-  const gone = backups.removable(backups.notKept(asked, rules).filter(mayGo), [...entries, ...incomplete], files, tell);
+  const gone = backups.filterRemovableBackups(backups.expiredBackups(asked, rules).filter(mayGo), [...entries, ...incomplete], files, tell);
   return { known: entries, entries: gone, pieces: pieces.map((piece) => piece.name) };
 }
 
-interface Removal {
+interface RemovalResult {
   readonly removed: number;
   /** Each of these was reported. */
   readonly failed: number;
 }
 
-async function remove(backups: Backups, place: Place, gone: Gone, { tell, stop }: Pick<Old, 'tell' | 'stop'>): Promise<Removal> {
+async function remove(backups: BackupToolsModule, place: BackupStorage, gone: ExpiredFiles, { tell, stop }: Pick<PruneOptions, 'tell' | 'stop'>): Promise<RemovalResult> {
   let removed = 0;
   /** Backups that could not be removed still need their whole ones. */
-  const left = new Set<Entry>();
+  const left = new Set<Manifest>();
   for (const entry of gone.entries) {
     stop?.throwIfAborted();
     try {
       const isNeeded = async (): Promise<boolean> => {
         const known = gone.known.filter((e) => !left.has(e));
-        return entry.since === undefined && backups.isNeeded(place, entry, known);
+        return entry.since === undefined && backups.isFullBackupNeeded(place, entry, known);
       };
       if (await backups.removeBackup(place, entry, isNeeded)) removed++;
     } catch (error) {
-      tell(`${entry.name} could not be removed: ${backups.placeErrorText(error)}\n`);
+      tell(`${entry.name} could not be removed: ${backups.describeStorageError(error)}\n`);
       left.add(entry);
     }
   }
   try {
-    for (let i = 0; i < gone.pieces.length; i += removedAtOnce) {
+    for (let i = 0; i < gone.pieces.length; i += removalConcurrency) {
       stop?.throwIfAborted();
-      await Promise.all(gone.pieces.slice(i, i + removedAtOnce).map((name) => place.remove(name)));
+      await Promise.all(gone.pieces.slice(i, i + removalConcurrency).map((name) => place.remove(name)));
     }
   } catch (error) {
     if (stop?.aborted === true) throw error;
-    tell(`old changes could not be removed: ${backups.placeErrorText(error)}\n`);
+    tell(`old changes could not be removed: ${backups.describeStorageError(error)}\n`);
   }
   return { removed, failed: left.size };
 }
 
 /** Removes what the rules do not keep. @returns the number of backups and files of changes */
-export async function prune(backups: Backups, place: Place, rules: readonly KeepRule[], options: Old): Promise<number> {
-  const gone = await old(backups, place, rules, options);
+export async function pruneBackups(backups: BackupToolsModule, place: BackupStorage, rules: readonly RetentionRule[], options: PruneOptions): Promise<number> {
+  const gone = await findExpiredFiles(backups, place, rules, options);
   const { removed } = await remove(backups, place, gone, options);
-  if (removed > 0) options.tell(`removed ${counted(removed, 'old backup')}\n`);
+  if (removed > 0) options.tell(`removed ${pluralizeCount(removed, 'old backup')}\n`);
   return removed + gone.pieces.length;
 }
 
 /** Whether an operation failed because the disk or quota is full. */
-export const isFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(String((Object(error) as NodeJS.ErrnoException).code));
+export const isOutOfSpaceError = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(String((Object(error) as NodeJS.ErrnoException).code));
 
 /** Whether the backup that was just made still exists, or one with at least the same revision. */
-export async function isThere(backups: Backups, place: Place, made: Entry): Promise<boolean> {
-  const { entries } = await backups.readCatalogue(place);
+export async function backupStillExists(backups: BackupToolsModule, place: BackupStorage, made: Manifest): Promise<boolean> {
+  const { entries } = await backups.readBackupCatalog(place);
   // Another machine may have removed it after making a later one.
   return entries.some(
     (e) => e.name === made.name || (e.clusterId === made.clusterId && e.history === made.history && e.revision >= made.revision),
@@ -113,34 +113,34 @@ export const pruneCommand: CommandSpec = {
   ],
   flags: [
     { name: 'cluster-id', type: 'string', value: 'ID', usage: 'only backups of this cluster' },
-    ...guardFlags,
-    ...from,
+    ...confirmationFlags,
+    ...backupSourceFlags,
     { name: 'keep', type: 'strings', value: 'LIST', usage: 'which backups stay, such as 24h,7d,4w' },
   ],
   required: ['from', 'keep'],
   run: (inv) =>
-    withPlace(inv, 'from', async ({ backups, place }) => {
-      if (inv.args.length > 0) throw badArgs('backup prune takes no arguments');
-      const rules = backups.parseKeep(inv.flags.strings('keep'));
-      if (rules.length === 0) throw badArgs('--keep is empty: such as 24h,7d,4w');
+    withStorage(inv, 'from', async ({ backups, place }) => {
+      if (inv.args.length > 0) throw badArgsError('backup prune takes no arguments');
+      const rules = backups.parseRetentionRules(inv.flags.strings('keep'));
+      if (rules.length === 0) throw badArgsError('--keep is empty: such as 24h,7d,4w');
       const clusterId = inv.flags.string('cluster-id');
-      const gone = await old(backups, place, rules, { clusterId, tell: stderr });
+      const gone = await findExpiredFiles(backups, place, rules, { clusterId, tell: writeStderr });
       const shown = 20;
       const isNothing = gone.entries.length + gone.pieces.length === 0;
-      const changes = gone.pieces.length === 0 ? '' : ` and ${counted(gone.pieces.length, 'file')} of changes`;
+      const changes = gone.pieces.length === 0 ? '' : ` and ${pluralizeCount(gone.pieces.length, 'file')} of changes`;
       const look = async (): Promise<{ deed: string; items: string[]; more: number }> => ({
-        deed: `remove ${counted(gone.entries.length, 'backup')}${changes}`,
+        deed: `remove ${pluralizeCount(gone.entries.length, 'backup')}${changes}`,
         items: gone.entries.slice(0, shown).map((e) => e.name),
         more: Math.max(0, gone.entries.length - shown),
       });
-      if (!(await mayProceed(inv, look, { offline: true }))) return 0;
+      if (!(await confirmWithPreview(inv, look, { offline: true }))) return 0;
       // Check again: while the user decided, somebody may have removed a backup that was to replace
       // these.
-      const now = isNothing ? gone : await old(backups, place, rules, { clusterId, tell: () => undefined });
+      const now = isNothing ? gone : await findExpiredFiles(backups, place, rules, { clusterId, tell: () => undefined });
       const agreed = gone.entries.filter(({ name }) => now.entries.some((e) => e.name === name));
       const pieces = gone.pieces.filter((name) => now.pieces.includes(name));
-      const { removed, failed } = await remove(backups, place, { ...now, entries: agreed, pieces }, { tell: stderr });
-      stdout(`removed ${counted(removed, 'backup')}\n`);
+      const { removed, failed } = await remove(backups, place, { ...now, entries: agreed, pieces }, { tell: writeStderr });
+      writeStdout(`removed ${pluralizeCount(removed, 'backup')}\n`);
       return failed === 0 ? 0 : ExitCode.Error;
     }),
 };

@@ -7,15 +7,15 @@ import { RpcError } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import { startMember } from '../../server/embed.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { stopSignal } from '../process/signals.ts';
+import { createStopSignal } from '../process/signals.ts';
 import { BackupError } from './backup-error.ts';
-import { compactStore } from './compacted-store.ts';
-import type { Opened } from './open-place.ts';
-import { withSelected } from './restore.ts';
+import { compactStoreContent } from './compacted-store.ts';
+import type { BackupContext } from './open-place.ts';
+import { withVerifiedRestorePoint } from './restore.ts';
 
-export interface Rehearsal {
+export interface TestRestoreResult {
   readonly backup: string;
   readonly revision: number;
   /** Size of the restored store. */
@@ -30,7 +30,7 @@ const peerUrl = 'http://127.0.0.1:2380';
 const callMs = 60_000;
 
 /** @throws BackupError if the restored member would not work */
-export async function rehearse(inv: Invocation, all: Opened): Promise<Rehearsal> {
+export async function runTestRestore(inv: CommandInvocation, all: BackupContext): Promise<TestRestoreResult> {
   const { backups, offline, tool } = all;
   const beganMs = performance.now();
   let dir: string | undefined;
@@ -40,20 +40,20 @@ export async function rehearse(inv: Invocation, all: Opened): Promise<Rehearsal>
     if (stop?.aborted === true) throw new CommandError(ExitCode.Interrupted, 'interrupted: the rehearsal was not finished');
   };
   try {
-    await withSelected(inv, all, async ({ entry, file, content, compacted }) => {
+    await withVerifiedRestorePoint(inv, all, async ({ entry, file, content, compacted }) => {
       // From here on there is decrypted data to remove.
-      stop = stopSignal();
+      stop = createStopSignal();
       dir = mkdtempSync(join(tmpdir(), 'tsetcd-rehearsal-'));
       const progress: typeof tool.progress = (p) => {
         throwIfStopped();
         tool.progress?.(p);
       };
       const { dataDir, revision } = await offline.restoreSnapshot(
-        { ...tool, progress, disk: backups.withFile(tool.disk, file) },
+        { ...tool, progress, disk: backups.overlayFileOnDisk(tool.disk, file) },
         {
           path: file.path,
           skipHashCheck: true,
-          content: () => withAuthDisabled(compactStore(content, compacted)),
+          content: () => withAuthDisabled(compactStoreContent(content, compacted)),
           name,
           dataDir: join(dir, 'data'),
           walDir: '',

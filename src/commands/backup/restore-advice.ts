@@ -1,26 +1,26 @@
 /** Says what the user should know about the plans that a restore does not take. Pure. */
-import { type Catalogue, type Entry, timeIn } from './catalogue.ts';
-import { revisionOf } from './continuous/reach.ts';
-import { contains } from './proof.ts';
-import { isWorse, misdatedLast, rankByRevision, type RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
-import { historyId, inOrder } from './trace.ts';
+import { type BackupCatalog, type Manifest, timeFromBackupId } from './catalogue.ts';
+import { backupRevision } from './continuous/reach.ts';
+import { manifestListsAsContained } from './proof.ts';
+import { isCorruptVersusSound, sortMisdatedBackupsLast, rankRestorePlansByRevision, type RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
+import { backupHistoryId, canPositionPrecede } from './trace.ts';
 
 /** One line for each piece of advice. @param others  the other plans, best first */
-export function adviseOnPlan(
+export function adviseOnRestorePlan(
   graph: RestoreGraph,
   { atMs, revision }: RestoreTarget,
-  base: Entry,
+  base: Manifest,
   others: readonly RestorePlan[],
 ): string[] {
   const lines: string[] = [];
   if (base.corrupt === true) {
     const sound = others.find((plan) => plan.base.corrupt !== true)?.base;
     lines.push(
-      `${fromCorrupt(base)}${sound ? `; the newest of another one is ${sound.name} of ${sound.time}, revision ${sound.revision}` : ''}`,
+      `${describeCorruptSource(base)}${sound ? `; the newest of another one is ${sound.name} of ${sound.time}, revision ${sound.revision}` : ''}`,
     );
   }
   if (revision !== undefined) {
-    const other = others.find((plan) => historyId(plan.base) !== historyId(base) && revisionOf(plan.base) <= revision)?.base;
+    const other = others.find((plan) => backupHistoryId(plan.base) !== backupHistoryId(base) && backupRevision(plan.base) <= revision)?.base;
     if (other !== undefined)
       lines.push(
         `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; --backup=${other.name} --revision=${revision} takes that one`,
@@ -31,19 +31,19 @@ export function adviseOnPlan(
   const newest = next !== undefined && base.line !== undefined && next.timeMs > base.timeMs ? next : base;
   if (newest !== base)
     lines.push(
-      `${newest.name} of ${newest.time} is newer, but ${isWorse(newest, base) ? fromCorrupt(newest) : 'the changes behind this one lead further'}`,
+      `${newest.name} of ${newest.time} is newer, but ${isCorruptVersusSound(newest, base) ? describeCorruptSource(newest) : 'the changes behind this one lead further'}`,
     );
   lines.push(...adviseOnClocks(graph, newest, atMs));
   const flags = ({ base, revision }: RestorePlan): string =>
-    revision > revisionOf(base) ? `--backup=${base.name} --revision=${revision}` : '--backup';
-  const further = findFurther(graph, base, others);
+    revision > backupRevision(base) ? `--backup=${base.name} --revision=${revision}` : '--backup';
+  const further = findHigherRevisionPlan(graph, base, others);
   if (further !== undefined) {
     const { name, time, host } = further.base;
     lines.push(
       `${name} is older, of ${time} by the clock of ${host}, and has more: revision ${further.revision}; ${flags(further)} takes it`,
     );
   }
-  const lost = findLostHistory(base, others);
+  const lost = findDivergedBackup(base, others);
   if (lost !== undefined && lost.entry !== further?.base) {
     const path = graph.pathFrom(lost.entry);
     lines.push(`${lost.text} ${lost.entry.name} of ${lost.entry.time}, revision ${path.revision}; ${flags(path)} takes that one`);
@@ -52,18 +52,18 @@ export function adviseOnPlan(
 }
 
 /** An entry that was made again does not say which member the backup is from. */
-const fromCorrupt = ({ memberId }: Entry): string =>
+const describeCorruptSource = ({ memberId }: Manifest): string =>
   `it ${memberId === 'unknown' ? 'may come' : 'comes'} from a member whose data differed from that of other members`;
 
-function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Entry, atMs: number | undefined): string[] {
+function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: number | undefined): string[] {
   const own = entries.filter((e) => e.clusterId === base.clusterId);
-  const later = own.find((e) => e.timeMs > base.timeMs && e.sha256 !== base.sha256 && (atMs === undefined || contains(base, e)));
+  const later = own.find((e) => e.timeMs > base.timeMs && e.sha256 !== base.sha256 && (atMs === undefined || manifestListsAsContained(base, e)));
   if (later === undefined)
     return atMs === undefined && base.timeMs > nowMs
       ? [`that time has not come yet: the clock of ${base.host} or of this machine is wrong, and \`backup list\` may show a newer one`]
       : [];
   const { name, host, time } = later;
-  const container = [base, ...own].find((e) => contains(e, later));
+  const container = [base, ...own].find((e) => manifestListsAsContained(e, later));
   if (container === undefined)
     return [`${name} does not count: its time by the clock of ${host}, ${time}, has not come yet, and another backup goes further`];
   const more = atMs === undefined ? '' : ', and it may have later writes than --at wants';
@@ -73,40 +73,40 @@ function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Entry, atMs: num
 }
 
 /** An older backup that leads to a higher revision: a clock was wrong, or the cluster was restored since. The same history comes first. */
-export function findFurther(graph: RestoreGraph, base: Entry, others: readonly RestorePlan[]): RestorePlan | undefined {
+export function findHigherRevisionPlan(graph: RestoreGraph, base: Manifest, others: readonly RestorePlan[]): RestorePlan | undefined {
   const { revision } = graph.pathFrom(base);
-  const isOther = (plan: RestorePlan): number => Number(historyId(plan.base) !== historyId(base));
+  const isOther = (plan: RestorePlan): number => Number(backupHistoryId(plan.base) !== backupHistoryId(base));
   return others
     .map((plan) => graph.pathFrom(plan.base))
-    .filter((plan) => plan.base.timeMs < base.timeMs && plan.revision > revision && !isWorse(plan.base, base))
+    .filter((plan) => plan.base.timeMs < base.timeMs && plan.revision > revision && !isCorruptVersusSound(plan.base, base))
     .sort((a, b) => isOther(a) - isOther(b) || b.revision - a.revision)[0];
 }
 
 /** The newest older backup that this one does not continue, and the words that introduce it. */
-export function findLostHistory(base: Entry, others: readonly RestorePlan[]): { readonly entry: Entry; readonly text: string } | undefined {
+export function findDivergedBackup(base: Manifest, others: readonly RestorePlan[]): { readonly entry: Manifest; readonly text: string } | undefined {
   // The data of a corrupt member says nothing about the history of the cluster.
   if (base.corrupt === true) return undefined;
-  const isContinued = (e: Entry): boolean => historyId(e) === historyId(base) || (inOrder(e, base) && contains(base, e));
+  const isContinued = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(base) || (canPositionPrecede(e, base) && manifestListsAsContained(base, e));
   const older = others.map((plan) => plan.base).filter((e) => e.timeMs < base.timeMs && e.corrupt !== true && !isContinued(e));
-  const [entry] = misdatedLast(older);
+  const [entry] = sortMisdatedBackupsLast(older);
   if (entry === undefined) return undefined;
-  const isUnclear = entry.trace === undefined || base.trace === undefined || inOrder(entry, base);
+  const isUnclear = entry.trace === undefined || base.trace === undefined || canPositionPrecede(entry, base);
   return { entry, text: isUnclear ? 'nothing shows that this cluster goes on from' : 'this cluster was made anew or restored after' };
 }
 
 /** Plans again after a failure: another base of the same history that gives this revision. */
-export function findDetour(graph: RestoreGraph, failed: Entry, revision: number, isUsable: (base: Entry) => boolean): Entry | undefined {
-  const isSame = (e: Entry): boolean => historyId(e) === historyId(failed) || (e.line !== undefined && e.line === failed.line);
-  const usable = graph.entries.filter((e) => e.name !== failed.name && isSame(e) && !isWorse(e, failed) && isUsable(e));
-  return rankByRevision(graph, usable, revision)[0]?.base;
+export function findFallbackBase(graph: RestoreGraph, failed: Manifest, revision: number, isUsable: (base: Manifest) => boolean): Manifest | undefined {
+  const isSame = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(failed) || (e.line !== undefined && e.line === failed.line);
+  const usable = graph.entries.filter((e) => e.name !== failed.name && isSame(e) && !isCorruptVersusSound(e, failed) && isUsable(e));
+  return rankRestorePlansByRevision(graph, usable, revision)[0]?.base;
 }
 
 /**
  * If newer backups were left out, the restore takes an older one than the user expects. Say so
  * separately, since the user may overlook the line about each problem.
  */
-export function newerLeftOut({ problems }: Catalogue, than: Entry, atMs = Infinity): string[] {
+export function warnOfSkippedNewerBackups({ problems }: BackupCatalog, than: Manifest, atMs = Infinity): string[] {
   const names = problems.flatMap((text) => /etcd-\d{8}T\d{6}Z-[0-9a-f]{8}/.exec(text)?.[0] ?? []);
-  const newer = names.filter((name) => name > than.name && Date.parse(timeIn(name)) <= atMs).sort();
+  const newer = names.filter((name) => name > than.name && Date.parse(timeFromBackupId(name)) <= atMs).sort();
   return newer.length === 0 ? [] : [`there is a newer one, which was left out: ${newer.at(-1)}.db`];
 }

@@ -6,14 +6,14 @@
  * paths. The first one is restored, and all advice to the user comes from the others.
  */
 import { BackupError } from './backup-error.ts';
-import type { Entry } from './catalogue.ts';
-import { linesIn } from './continuous/line.ts';
-import type { PieceName } from './continuous/piece.ts';
-import { nextAfter, revisionOf, wayFrom } from './continuous/reach.ts';
-import { clocksDifferMs } from './make.ts';
-import type { Stored } from './place.ts';
-import { Contained } from './proof.ts';
-import { historyId, inOrder } from './trace.ts';
+import type { Manifest } from './catalogue.ts';
+import { groupSegmentsByChain } from './continuous/line.ts';
+import type { ParsedSegmentName } from './continuous/piece.ts';
+import { indexOfSegmentAfterTime, backupRevision, segmentsAfter } from './continuous/reach.ts';
+import { clockSkewWarningMs } from './make.ts';
+import type { StorageFileInfo } from './place.ts';
+import { ContainedBackupSet } from './proof.ts';
+import { backupHistoryId, canPositionPrecede } from './trace.ts';
 
 export interface RestoreTarget {
   /** A time or a revision. With neither, the newest state is meant. */
@@ -24,7 +24,7 @@ export interface RestoreTarget {
 }
 
 export interface RestorePlan {
-  readonly base: Entry;
+  readonly base: Manifest;
   /** The last revision on the path. For a time, that of the segment that contains it. */
   readonly revision: number;
   /** The latest plausible time on the path. */
@@ -34,21 +34,21 @@ export interface RestorePlan {
 export interface BackupChain {
   readonly id: string;
   /** Both sorted by revision. */
-  readonly bases: readonly Entry[];
-  readonly segments: readonly PieceName[];
+  readonly bases: readonly Manifest[];
+  readonly segments: readonly ParsedSegmentName[];
 }
 
 export class RestoreGraph {
   /** Sorted from newest to oldest. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly Manifest[];
   /** Later times come from a wrong clock. */
   readonly nowMs: number;
-  readonly #segments: ReadonlyMap<string, readonly PieceName[]>;
+  readonly #segments: ReadonlyMap<string, readonly ParsedSegmentName[]>;
 
-  constructor(entries: readonly Entry[], files: readonly Stored[], nowMs = Infinity) {
+  constructor(entries: readonly Manifest[], files: readonly StorageFileInfo[], nowMs = Infinity) {
     this.entries = entries;
     this.nowMs = nowMs;
-    this.#segments = linesIn(files);
+    this.#segments = groupSegmentsByChain(files);
   }
 
   /** The chains that have a base. */
@@ -61,17 +61,17 @@ export class RestoreGraph {
   }
 
   /** The path from a base, up to the first segment that ends after the given time. */
-  pathFrom(base: Entry, atMs = Infinity): RestorePlan {
-    const segments = wayFrom(base, this.#segments.get(base.line ?? '') ?? []);
-    const path = segments.slice(0, nextAfter(segments, base, atMs) + 1 || undefined);
+  pathFrom(base: Manifest, atMs = Infinity): RestorePlan {
+    const segments = segmentsAfter(base, this.#segments.get(base.line ?? '') ?? []);
+    const path = segments.slice(0, indexOfSegmentAfterTime(segments, base, atMs) + 1 || undefined);
     const timeMs = path.reduce((latest, one) => (one.timeMs <= this.nowMs ? Math.max(latest, one.timeMs) : latest), base.timeMs);
-    return { base, revision: path.at(-1)?.to ?? revisionOf(base), timeMs };
+    return { base, revision: path.at(-1)?.to ?? backupRevision(base), timeMs };
   }
 
   /** The longest paths of a chain, oldest first. Every moment on them can be restored. */
   windows({ bases }: BackupChain): RestorePlan[] {
     const windows: RestorePlan[] = [];
-    for (const base of bases) if (revisionOf(base) > (windows.at(-1)?.revision ?? 0)) windows.push(this.pathFrom(base));
+    for (const base of bases) if (backupRevision(base) > (windows.at(-1)?.revision ?? 0)) windows.push(this.pathFrom(base));
     return windows;
   }
 }
@@ -84,7 +84,7 @@ export class RestoreGraph {
 export function planRestore(graph: RestoreGraph, target: RestoreTarget, location: string): [RestorePlan, ...RestorePlan[]] {
   const { atMs, revision, clusterId } = target;
   const entries = graph.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
-  const [best, ...others] = revision === undefined ? rankByTime(graph, entries, atMs) : rankByRevision(graph, entries, revision);
+  const [best, ...others] = revision === undefined ? rankByTime(graph, entries, atMs) : rankRestorePlansByRevision(graph, entries, revision);
   if (best === undefined) {
     if (revision !== undefined)
       throw new BackupError(`no backup leads to revision ${revision}`, '`backup list` shows which revisions can be restored');
@@ -102,7 +102,7 @@ export function planRestore(graph: RestoreGraph, target: RestoreTarget, location
       revision !== undefined ? ` that leads to revision ${revision}` : atMs !== undefined ? ' that had a backup at that time' : '';
     throw new BackupError(`${location} has backups of ${clusters} clusters`, `choose one${which}: ${flags}`);
   }
-  const twin = revision === undefined ? findTwin(best.base, entries, atMs) : undefined;
+  const twin = revision === undefined ? findSameIdClusterBackup(best.base, entries, atMs) : undefined;
   if (twin !== undefined)
     throw new BackupError(
       `${location} has backups of several clusters with the id ${twin.clusterId}`,
@@ -112,24 +112,24 @@ export function planRestore(graph: RestoreGraph, target: RestoreTarget, location
 }
 
 /** Whether a backup still contains the state at an earlier revision. */
-export const hasHistory = (e: Entry, revision: number): boolean =>
+export const backupContainsRevision = (e: Manifest, revision: number): boolean =>
   e.revision > revision && e.trace !== undefined && e.trace.compacted <= revision;
 
 /**
  * A restored cluster uses the same revisions again, so the newest history comes first. Within one:
  * backups of corrupt members last; the nearest base before the revision; then the nearest after it.
  */
-export function rankByRevision(graph: RestoreGraph, entries: readonly Entry[], revision: number): RestorePlan[] {
-  const histories = [...new Set(entries.map(historyId))];
-  const before = entries.filter((e) => revisionOf(e) <= revision && revision <= graph.pathFrom(e).revision);
-  const after = entries.filter((e) => revisionOf(e) > revision && hasHistory(e, revision)).reverse();
-  const rank = (e: Entry): number => 2 * histories.indexOf(historyId(e)) + Number(e.corrupt === true);
+export function rankRestorePlansByRevision(graph: RestoreGraph, entries: readonly Manifest[], revision: number): RestorePlan[] {
+  const histories = [...new Set(entries.map(backupHistoryId))];
+  const before = entries.filter((e) => backupRevision(e) <= revision && revision <= graph.pathFrom(e).revision);
+  const after = entries.filter((e) => backupRevision(e) > revision && backupContainsRevision(e, revision)).reverse();
+  const rank = (e: Manifest): number => 2 * histories.indexOf(backupHistoryId(e)) + Number(e.corrupt === true);
   return [...before, ...after].sort((a, b) => rank(a) - rank(b)).map((base) => ({ base, revision, timeMs: base.timeMs }));
 }
 
 /** The newest backup comes first, unless the changes after another base lead further. */
-function rankByTime(graph: RestoreGraph, entries: readonly Entry[], atMs: number | undefined): RestorePlan[] {
-  const bases = atMs === undefined ? misdatedLast(entries, graph.nowMs) : entries.filter((e) => e.timeMs <= atMs);
+function rankByTime(graph: RestoreGraph, entries: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
+  const bases = atMs === undefined ? sortMisdatedBackupsLast(entries, graph.nowMs) : entries.filter((e) => e.timeMs <= atMs);
   const plans = bases.map((base) => graph.pathFrom(base, atMs));
   const [newest] = plans;
   if (newest === undefined) return [];
@@ -138,62 +138,62 @@ function rankByTime(graph: RestoreGraph, entries: readonly Entry[], atMs: number
 }
 
 /** Whether a path through a chain is better than the best one so far, which has a newer base. */
-function supersedes(plan: RestorePlan, best: RestorePlan, newest: Entry, atMs: number, nowMs: number): boolean {
+function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs: number, nowMs: number): boolean {
   const { base } = plan;
-  if (base.line === undefined || base.clusterId !== newest.clusterId || isWorse(base, best.base)) return false;
+  if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base)) return false;
   // A backup without proof begins a history of its own, even if a chain records the same cluster.
   // That chain counts if its changes went on for longer, which those of a lost cluster never do.
-  if (historyId(base) !== historyId(newest) && !((inOrder(base, newest) || inOrder(newest, base)) && plan.timeMs > best.timeMs))
+  if (backupHistoryId(base) !== backupHistoryId(newest) && !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs))
     return false;
-  if (isWorse(best.base, base)) return plan.revision >= best.revision;
+  if (isCorruptVersusSound(best.base, base)) return plan.revision >= best.revision;
   // After `--force-new-cluster`, the changes of an earlier chain may have higher revisions although they are older.
-  const slackMs = best.base.line === undefined ? clocksDifferMs : 0;
+  const slackMs = best.base.line === undefined ? clockSkewWarningMs : 0;
   return best.timeMs <= atMs && plan.revision > best.revision && (plan.timeMs + slackMs > best.timeMs || best.timeMs > nowMs);
 }
 
 /** A corrupt member's backup never replaces a sound one. */
-export const isWorse = (one: Entry, than: Entry): boolean => one.corrupt === true && than.corrupt !== true;
+export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean => one.corrupt === true && than.corrupt !== true;
 
 /**
  * Moves backups to the end whose time is known to be wrong: an older backup contains them; or they
  * are dated in the future, and another one of the same history has a higher revision.
  */
-export function misdatedLast(entries: readonly Entry[], nowMs = Infinity): Entry[] {
+export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = Infinity): Manifest[] {
   // Early versions wrote no trace and did not distinguish histories.
   const past = entries.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
-  const isAhead = (one: Entry): boolean =>
-    one.timeMs > nowMs && past.some((e) => historyId(e) === historyId(one) && e.revision > one.revision && !isWorse(e, one));
-  const inOlder = new Contained(entries);
+  const isAhead = (one: Manifest): boolean =>
+    one.timeMs > nowMs && past.some((e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one));
+  const inOlder = new ContainedBackupSet(entries);
   /** By checksum: backups with identical bytes seem to contain one another, so the oldest decides. */
   const isContained = new Map<string, boolean>();
   for (const one of entries.toReversed()) {
     if (!isContained.has(one.sha256)) isContained.set(one.sha256, inOlder.has(one));
     inOlder.addContentOf(one);
   }
-  const isMisdated = (one: Entry): boolean => isContained.get(one.sha256) === true || isAhead(one);
+  const isMisdated = (one: Manifest): boolean => isContained.get(one.sha256) === true || isAhead(one);
   return [...entries.filter((one) => !isMisdated(one)), ...entries.filter(isMisdated)];
 }
 
 /** If two clusters were backed up alternately this often, a wrong clock is not the reason. */
-const turnsMin = 3;
+const alternationsMin = 3;
 
 /**
  * Returns a backup of another cluster with the same id that is backed up alternately with this one.
  * Clusters that were created with the same flags have the same id. If one cluster replaced a lost
  * one, their backups do not alternate.
  */
-function findTwin(backup: Entry, entries: readonly Entry[], atMs = Infinity): Entry | undefined {
+function findSameIdClusterBackup(backup: Manifest, entries: readonly Manifest[], atMs = Infinity): Manifest | undefined {
   if (backup.corrupt === true) return undefined;
   const sound = entries.filter((e) => e.corrupt !== true);
   const turns = new Map<string, Set<number>>();
   // Two machines that make the first backups at the same moment begin a history each.
-  const contained = new Contained(sound);
+  const contained = new ContainedBackupSet(sound);
   let own = 0;
   for (const one of sound) {
-    const id = historyId(one);
-    if (id !== historyId(backup)) turns.set(id, (turns.get(id) ?? new Set()).add(own));
+    const id = backupHistoryId(one);
+    if (id !== backupHistoryId(backup)) turns.set(id, (turns.get(id) ?? new Set()).add(own));
     else if (own++ === 0 || one === backup) contained.addContentOf(one);
   }
-  const twins = sound.filter((one) => (turns.get(historyId(one))?.size ?? 0) >= turnsMin && !contained.has(one));
+  const twins = sound.filter((one) => (turns.get(backupHistoryId(one))?.size ?? 0) >= alternationsMin && !contained.has(one));
   return twins.find((one) => one.timeMs <= atMs) ?? twins[0];
 }

@@ -1,27 +1,27 @@
 /** Opens what `--at`, `--revision` and `--backup` select: gathers the catalog, asks the planner, and reads the changes. */
-import type { Invocation } from '../cli/invocation.ts';
-import { badArgs } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { badArgsError } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
 import { BackupError } from './backup-error.ts';
-import type { Entry } from './catalogue.ts';
-import { compactedAt } from './continuous/compactions.ts';
-import { readState } from './continuous/line.ts';
-import type { LineState } from './continuous/line-state.ts';
-import { ChangesBroken, readChanges } from './continuous/moment.ts';
-import type { Changes, Moment } from './continuous/past.ts';
-import { revisionOf } from './continuous/reach.ts';
-import { Scratch } from './continuous/scratch.ts';
-import { clockDoubts, missingEnd, stallText } from './continuous/shortfall.ts';
-import type { KeyRing } from './key-ring.ts';
-import { atMs, type Opened } from './open-place.ts';
-import type { Place, Stored } from './place.ts';
-import { adviseOnPlan, findDetour, newerLeftOut } from './restore-advice.ts';
+import type { Manifest } from './catalogue.ts';
+import { compactRevisionForRestore } from './continuous/compactions.ts';
+import { readChainState } from './continuous/line.ts';
+import type { BackupChainState } from './continuous/line-state.ts';
+import { BrokenChainError, readChangesWithRelisting } from './continuous/moment.ts';
+import type { BackupChangeLog, ReplayTarget } from './continuous/past.ts';
+import { backupRevision } from './continuous/reach.ts';
+import { SegmentScratchFile } from './continuous/scratch.ts';
+import { clockSkewWarnings, warnOfMissingChainEnd, describeRecorderStall } from './continuous/shortfall.ts';
+import type { DecryptionKeyRing } from './key-ring.ts';
+import { parseAtFlagMs, type BackupContext } from './open-place.ts';
+import type { BackupStorage, StorageFileInfo } from './place.ts';
+import { adviseOnRestorePlan, findFallbackBase, warnOfSkippedNewerBackups } from './restore-advice.ts';
 import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
 
 /** A backup, and the changes from it to the selected moment. */
 export interface RestorePoint {
-  readonly entry: Entry;
-  readonly changes: Changes;
+  readonly entry: Manifest;
+  readonly changes: BackupChangeLog;
   /** Up to this revision, the cluster was compacted at that moment; 0 if the backup itself tells. */
   readonly compacted: number;
   /** The highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded. */
@@ -29,13 +29,13 @@ export interface RestorePoint {
   close(): void;
 }
 
-async function parseTarget(inv: Invocation): Promise<RestoreTarget> {
+async function parseTarget(inv: CommandInvocation): Promise<RestoreTarget> {
   const { flags } = inv;
   for (const other of ['revision', 'backup'])
-    if (flags.given('at') && flags.given(other)) throw badArgs(`--at and --${other} cannot be given together`);
+    if (flags.given('at') && flags.given(other)) throw badArgsError(`--at and --${other} cannot be given together`);
   const revision = flags.given('revision') ? flags.int('revision') : undefined;
-  if (revision !== undefined && revision < 1) throw badArgs('--revision is a number from 1 on');
-  return { revision, atMs: await atMs(inv), clusterId: flags.string('cluster-id') };
+  if (revision !== undefined && revision < 1) throw badArgsError('--revision is a number from 1 on');
+  return { revision, atMs: await parseAtFlagMs(inv), clusterId: flags.string('cluster-id') };
 }
 
 /**
@@ -44,34 +44,34 @@ async function parseTarget(inv: Invocation): Promise<RestoreTarget> {
  * @throws BackupError
  */
 export async function openRestorePoint(
-  inv: Invocation,
-  { backups, place, tool, quiet }: Opened,
-  keys: KeyRing,
+  inv: CommandInvocation,
+  { backups, place, tool, quiet }: BackupContext,
+  keys: DecryptionKeyRing,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<RestorePoint> {
   const target = await parseTarget(inv);
   const name = inv.flags.string('backup');
-  const named = name === '' ? undefined : await backups.namedEntry(place, name);
+  const named = name === '' ? undefined : await backups.readManifestByName(place, name);
   // A backup without a chain needs no other file, however many there are.
   const files = named !== undefined && named.line === undefined ? [] : await place.list();
-  const catalogue = named === undefined ? await backups.readCatalogue(place, files) : { entries: [named], problems: [] };
-  for (const problem of catalogue.problems) stderr(`left out: ${problem}\n`);
-  if (named === undefined) for (const text of backups.loneChanges(files, catalogue.entries)) stderr(`${text}\n`);
-  const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clocksDifferMs);
+  const catalogue = named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
+  for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
+  if (named === undefined) for (const text of backups.describeOrphanedChains(files, catalogue.entries)) writeStderr(`${text}\n`);
+  const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
   let [plan, ...others] = named === undefined ? planRestore(graph, target, place.name) : [graph.pathFrom(named)];
-  const moment = { atMs: target.atMs, revision: target.revision ?? (named && revisionOf(named)) };
-  const scratch = new Scratch(tool.disk);
-  const read = (): ReturnType<typeof readChanges> => readChanges(plan.base, { place, files, keys, scratch, moment });
+  const moment = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
+  const scratch = new SegmentScratchFile(tool.disk);
+  const read = (): ReturnType<typeof readChangesWithRelisting> => readChangesWithRelisting(plan.base, { place, files, keys, scratch, moment });
   const announce = (): void => {
     const { base } = plan;
-    const newer = target.revision === undefined ? newerLeftOut(catalogue, base, target.atMs) : [];
+    const newer = target.revision === undefined ? warnOfSkippedNewerBackups(catalogue, base, target.atMs) : [];
     quiet();
     for (const line of [
       `taking ${base.name} of ${base.time}, revision ${base.revision}`,
       ...newer,
-      ...adviseOnPlan(graph, target, base, others),
+      ...adviseOnRestorePlan(graph, target, base, others),
     ])
-      stderr(`${line}\n`);
+      writeStderr(`${line}\n`);
   };
   try {
     keys.check(plan.base);
@@ -93,24 +93,24 @@ export async function openRestorePoint(
     announce();
     const { base: entry } = plan;
     const { changes } = found;
-    const state = entry.line === undefined ? undefined : await readState(place, found.files, entry.line);
-    for (const line of await describeChanges(place, { entry, state, ...found }, moment)) stderr(`${line}\n`);
+    const state = entry.line === undefined ? undefined : await readChainState(place, found.files, entry.line);
+    for (const line of await describeChanges(place, { entry, state, ...found }, moment)) writeStderr(`${line}\n`);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
-      stderr(`the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`);
-    const compacted = changes.revision > entry.revision ? Math.max(changes.compacted, compactedAt(state?.compaction, changes.revision)) : 0;
+      writeStderr(`the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`);
+    const compacted = changes.revision > entry.revision ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision)) : 0;
     const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
     const seen = Math.max(state?.revision ?? 0, ...reached);
     const seenRevision = seen > changes.revision || (state !== undefined && state.fault === undefined) ? seen : undefined;
     return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {
     scratch.close();
-    const isBroken = error instanceof ChangesBroken;
+    const isBroken = error instanceof BrokenChainError;
     if (!(error instanceof BackupError) || !(isBroken || !keys.fits(plan.base))) throw error;
     // For a time, the newest backup is the best that needs none of these changes.
-    const revision = target.revision ?? revisionOf(others[0]?.base ?? plan.base);
-    const isUsable = (e: Entry): boolean =>
+    const revision = target.revision ?? backupRevision(others[0]?.base ?? plan.base);
+    const isUsable = (e: Manifest): boolean =>
       e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
-    const detour = findDetour(graph, plan.base, revision, isUsable);
+    const detour = findFallbackBase(graph, plan.base, revision, isUsable);
     if (detour === undefined) throw error;
     throw new BackupError(error.message, `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`, {
       cause: error,
@@ -118,19 +118,19 @@ export async function openRestorePoint(
   }
 }
 
-const isLaterState = (newer: RestorePlan | undefined, plan: RestorePlan, changes: Changes): newer is RestorePlan =>
+const isLaterState = (newer: RestorePlan | undefined, plan: RestorePlan, changes: BackupChangeLog): newer is RestorePlan =>
   newer !== undefined && newer.base.corrupt !== true && newer.base.timeMs > plan.base.timeMs && newer.revision > changes.revision;
 
 /** Says which changes are applied, and why they may not be exactly those that the user wants. */
 async function describeChanges(
-  place: Place,
+  place: BackupStorage,
   {
     entry,
     changes,
     state,
     files,
-  }: Pick<RestorePoint, 'entry' | 'changes'> & { readonly state: LineState | undefined; readonly files: readonly Stored[] },
-  { atMs, revision }: Moment,
+  }: Pick<RestorePoint, 'entry' | 'changes'> & { readonly state: BackupChainState | undefined; readonly files: readonly StorageFileInfo[] },
+  { atMs, revision }: ReplayTarget,
 ): Promise<string[]> {
   const { timeMs, next } = changes;
   const time = (ms: number): string => new Date(ms).toISOString();
@@ -144,11 +144,11 @@ async function describeChanges(
         : `the next change, revision ${next.revision}, was made ${when}${isUnclear ? ', while no changes reached the backup' : ''}`,
     );
   }
-  if (atMs !== undefined) lines.push(...clockDoubts(entry, files, changes, atMs));
-  const stall = state !== undefined && changes.revision >= state.revision ? stallText(state) : undefined;
+  if (atMs !== undefined) lines.push(...clockSkewWarnings(entry, files, changes, atMs));
+  const stall = state !== undefined && changes.revision >= state.revision ? describeRecorderStall(state) : undefined;
   if (stall !== undefined) lines.push(`warning: ${stall}`);
   if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
-  const missing = await missingEnd(place, files, entry.line, state);
+  const missing = await warnOfMissingChainEnd(place, files, entry.line, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
   // The state tells nothing about changes that end earlier, as after `--keep`. And a run that was
   // killed may have noted its state before it made the backup.

@@ -1,17 +1,17 @@
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { counted } from '../cli/words.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { PartFile, WrittenByOther } from '../process/part-file.ts';
-import { byName } from '../util/snapshot.ts';
-import type { Entry } from './catalogue.ts';
-import type { LastWhole, OpenedBackup } from './difference/backup-file.ts';
-import { decryptFlags, keyRingOf } from './key-flags.ts';
-import { adviseOnAlarms, adviseOnBump, adviseOnMembers, adviseOnSize, memberFlags, memberOf, otherMembers } from './new-cluster.ts';
-import { from, type Opened, whichFlags, withPlace } from './open-place.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
+import { sortFlagsByName } from '../util/snapshot.ts';
+import type { Manifest } from './catalogue.ts';
+import type { FullBackupCache, OpenedBackup } from './difference/backup-file.ts';
+import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
+import { adviseOnAlarms, adviseOnRevisionBump, adviseOnRestoringPeers, adviseOnQuota, restoredMemberFlags, parseRestoredMember, peerUrlsOfOtherMembers } from './new-cluster.ts';
+import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-place.ts';
 import type { RestorePlan } from './restore-planner.ts';
 import type { RestorePoint } from './restore-point.ts';
 
@@ -24,7 +24,7 @@ const compactFlag: FlagSpec = {
 };
 
 /** The selected moment, with its backup decrypted and checked. */
-export interface Selected extends RestorePoint {
+export interface VerifiedRestorePoint extends RestorePoint {
   readonly file: OpenedBackup;
   readonly revision: number;
   /** The selected moment is that of the backup itself. */
@@ -34,31 +34,31 @@ export interface Selected extends RestorePoint {
 }
 
 /** Runs `work` with what the flags select. @param prepare  see `openRestorePoint` */
-export async function withSelected(
-  inv: Invocation,
-  all: Opened,
-  work: (selected: Selected) => Promise<void>,
+export async function withVerifiedRestorePoint(
+  inv: CommandInvocation,
+  all: BackupContext,
+  work: (selected: VerifiedRestorePoint) => Promise<void>,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<void> {
-  const [{ openRestorePoint }, { snapshotIn }, { PastStore, lostLeaseSeconds }] = await Promise.all([
+  const [{ openRestorePoint }, { openSnapshotAsStore }, { ReplayedStore, unknownLeaseTtlSeconds }] = await Promise.all([
     import('./restore-point.ts'),
     import('./continuous/snapshot-of.ts'),
     import('./continuous/past.ts'),
   ]);
-  const keys = await keyRingOf(inv, all.backups);
+  const keys = await loadDecryptionKeyRing(inv, all.backups);
   const point = await openRestorePoint(inv, all, keys, prepare);
   const { entry, changes } = point;
   let file: OpenedBackup | undefined;
   try {
     file = await all.backups.openBackup(all.place, entry, keys);
-    await check(all, file, entry, changes.revision);
+    await verifyBeforeRestore(all, file, entry, changes.revision);
     const isBackup = changes.revision === Math.max(1, entry.revision);
-    const past = isBackup ? undefined : new PastStore(snapshotIn(file), changes);
-    const content = past ?? snapshotIn(file);
+    const past = isBackup ? undefined : new ReplayedStore(openSnapshotAsStore(file), changes);
+    const content = past ?? openSnapshotAsStore(file);
     const guessed = past?.countGuessedKeys() ?? 0;
     all.quiet();
     if (guessed > 0)
-      stderr(`warning: the lease TTL of ${counted(guessed, 'key')} is not in the backup; ${lostLeaseSeconds} s is assumed\n`);
+      writeStderr(`warning: the lease TTL of ${pluralizeCount(guessed, 'key')} is not in the backup; ${unknownLeaseTtlSeconds} s is assumed\n`);
     await work({ ...point, file, revision: changes.revision, isBackup, content });
   } finally {
     file?.close();
@@ -67,15 +67,15 @@ export async function withSelected(
 }
 
 /** Leaves out history as the flags say. `compacted` is 0 if none is left out. */
-async function compact({ flags }: Invocation, selected: Selected): Promise<Pick<Selected, 'content' | 'compacted'>> {
+async function compact({ flags }: CommandInvocation, selected: VerifiedRestorePoint): Promise<Pick<VerifiedRestorePoint, 'content' | 'compacted'>> {
   const { revision } = selected;
   const given = flags.given(compactFlag.name) ? flags.int(compactFlag.name) : selected.compacted;
-  if (given > revision) throw badArgs(`--compact-revision is at most ${revision}, the revision to restore`);
+  if (given > revision) throw badArgsError(`--compact-revision is at most ${revision}, the revision to restore`);
   const compacted = flags.bool('mark-compacted') ? revision : given;
-  const content = (await import('./compacted-store.ts')).compactStore(selected.content, compacted);
+  const content = (await import('./compacted-store.ts')).compactStoreContent(selected.content, compacted);
   if (content === selected.content) return { content, compacted: 0 };
   if (!flags.given(compactFlag.name) && !flags.bool('mark-compacted'))
-    stderr(`the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`);
+    writeStderr(`the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`);
   return { content, compacted };
 }
 
@@ -85,26 +85,26 @@ async function compact({ flags }: Invocation, selected: Selected): Promise<Pick<
  * @param last  given if several backups are read that may need the same whole one
  * @throws BackupError
  */
-export async function check(
-  { backups, offline, tool, place }: Opened,
+export async function verifyBeforeRestore(
+  { backups, offline, tool, place }: BackupContext,
   file: OpenedBackup,
-  entry: Entry,
+  entry: Manifest,
   revision = Math.max(1, entry.revision),
-  last?: LastWhole,
+  last?: FullBackupCache,
 ): Promise<void> {
   try {
-    await (last === undefined ? backups.checkBackup({ offline, tool }, file) : last.check({ offline, tool }, file));
-    await backups.checkStored(file, entry);
+    await (last === undefined ? backups.verifyBackupContent({ offline, tool }, file) : last.check({ offline, tool }, file));
+    await backups.verifyAgainstManifest(file, entry);
   } catch (error) {
-    const isWhole = error instanceof backups.WholeDamaged;
-    const isOther = error instanceof backups.OtherFile;
-    if (!(error instanceof offline.OfflineError || isWhole || isOther)) throw error;
-    const [{ findDetour }, { RestoreGraph }] = await Promise.all([import('./restore-advice.ts'), import('./restore-planner.ts')]);
+    const isWhole = error instanceof backups.FullBackupCorruptError;
+    const isOther = error instanceof backups.ManifestMismatchError;
+    if (!(error instanceof offline.OfflineToolError || isWhole || isOther)) throw error;
+    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([import('./restore-advice.ts'), import('./restore-planner.ts')]);
     const damaged = isWhole ? (entry.since ?? entry.name) : entry.name;
-    const isUsable = (e: Entry): boolean => e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
+    const isUsable = (e: Manifest): boolean => e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
     const files = await place.list();
-    const { entries } = await backups.readCatalogue(place, files);
-    const other = findDetour(new RestoreGraph(entries, files), entry, revision, isUsable);
+    const { entries } = await backups.readBackupCatalog(place, files);
+    const other = findFallbackBase(new RestoreGraph(entries, files), entry, revision, isUsable);
     // Sorted from newest to oldest.
     const sound = entries.filter(isUsable);
     const nearest = sound.find((e) => e.timeMs < entry.timeMs) ?? sound.at(-1);
@@ -118,7 +118,7 @@ export async function check(
   }
 }
 
-export const restore: CommandSpec = {
+export const backupRestoreCommand: CommandSpec = {
   name: 'restore',
   summary: 'Make a data directory from a backup',
   about: [
@@ -131,50 +131,50 @@ export const restore: CommandSpec = {
     { command: 'backup restore --from=/mnt/backups --at=2026-01-31T08:00Z --data-dir=new.etcd', about: 'as it was before the accident' },
     { command: 'backup restore --from=/mnt/backups --revision=123456 --data-dir=new.etcd', about: 'as it was at a revision' },
   ],
-  flags: byName([...whichFlags, ...decryptFlags, ...from, ...memberFlags, compactFlag]),
+  flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, ...restoredMemberFlags, compactFlag]),
   required: ['from'],
   run: (inv) =>
-    withPlace(inv, 'from', async (all) => {
-      if (inv.args.length > 0) throw badArgs('backup restore takes no arguments: a certain backup is named by --backup');
+    withStorage(inv, 'from', async (all) => {
+      if (inv.args.length > 0) throw badArgsError('backup restore takes no arguments: a certain backup is named by --backup');
       const { offline, tool, backups } = all;
       const { flags } = inv;
       const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {
-        const member = memberOf(flags, base);
-        await offline.checkNewMember(tool, member);
-        if (otherMembers(member).size > 0 && flags.given('backup') && !flags.given('revision') && revision > Math.max(1, base.revision))
-          throw badArgs(
+        const member = parseRestoredMember(flags, base);
+        await offline.checkRestorePreconditions(tool, member);
+        if (peerUrlsOfOtherMembers(member).size > 0 && flags.given('backup') && !flags.given('revision') && revision > Math.max(1, base.revision))
+          throw badArgsError(
             `changes follow ${base.name}, and all members must get the same ones: add the revision that the first member got, --revision=${revision} for all changes, or ${Math.max(1, base.revision)} for none`,
           );
       };
-      const write = async (selected: Selected): Promise<void> => {
+      const write = async (selected: VerifiedRestorePoint): Promise<void> => {
         const { entry, file, revision, isBackup, seenRevision } = selected;
         const { content, compacted } = await compact(inv, selected);
-        const member = memberOf(flags, { name: entry.name, ...(isBackup ? {} : { revision }) });
-        const disk = backups.withFile(tool.disk, file);
+        const member = parseRestoredMember(flags, { name: entry.name, ...(isBackup ? {} : { revision }) });
+        const disk = backups.overlayFileOnDisk(tool.disk, file);
         const made = await offline.restoreSnapshot(
           { ...tool, disk },
           { path: file.path, skipHashCheck: true, content: () => content, ...member },
         );
         all.quiet();
-        stdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
+        writeStdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
         const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
         // A recorder that still runs may note another compaction before the next member is restored.
         if (!member.markCompacted && (!isBackup || compacted > 0)) selection.push(`--compact-revision=${compacted}`);
-        const repeated = [...from, ...decryptFlags].map(({ name }) => name);
+        const repeated = [...backupSourceFlags, ...decryptFlags].map(({ name }) => name);
         const advice = [
-          ...adviseOnSize(made.sizeBytes, revision, entry.quotaBytes),
-          ...adviseOnBump(revision, seenRevision, member.bumpRevision),
-          ...adviseOnMembers(flags, member, selection, repeated),
+          ...adviseOnQuota(made.sizeBytes, revision, entry.quotaBytes),
+          ...adviseOnRevisionBump(revision, seenRevision, member.bumpRevision),
+          ...adviseOnRestoringPeers(flags, member, selection, repeated),
           ...adviseOnAlarms(made.alarms),
         ];
-        for (const line of advice) stderr(`${line}\n`);
+        for (const line of advice) writeStderr(`${line}\n`);
       };
-      await withSelected(inv, all, write, prepare);
+      await withVerifiedRestorePoint(inv, all, write, prepare);
       return 0;
     }),
 };
 
-export const fetch: CommandSpec = {
+export const backupFetchCommand: CommandSpec = {
   name: 'fetch',
   args: '<filename>',
   summary: 'Write a backup as a snapshot file',
@@ -188,19 +188,19 @@ export const fetch: CommandSpec = {
       about: 'of the day before yesterday',
     },
   ],
-  flags: byName([...whichFlags, ...decryptFlags, ...from, compactFlag]),
+  flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, compactFlag]),
   required: ['from'],
   complete: ['files'],
   run: (inv) =>
-    withPlace(inv, 'from', async (all) => {
+    withStorage(inv, 'from', async (all) => {
       const [target] = inv.args;
-      if (inv.args.length !== 1 || target === undefined) throw badArgs('backup fetch expects one argument <filename>');
+      if (inv.args.length !== 1 || target === undefined) throw badArgsError('backup fetch expects one argument <filename>');
       // Fails now if the target folder does not exist, not after downloading gigabytes.
-      const part = new PartFile(target);
+      const part = new AtomicFileWriter(target);
       try {
-        await withSelected(inv, all, async (selected) => {
+        await withVerifiedRestorePoint(inv, all, async (selected) => {
           const { entry, file, revision, isBackup, seenRevision } = selected;
-          const [{ content, compacted }, { writeSnapshot }] = await Promise.all([
+          const [{ content, compacted }, { writeStoreAsSnapshot }] = await Promise.all([
             compact(inv, selected),
             import('./continuous/snapshot-of.ts'),
           ]);
@@ -209,17 +209,17 @@ export const fetch: CommandSpec = {
             part.write(bytes);
             sizeBytes += bytes.length;
           };
-          if (!isBackup || compacted > 0 || file.difference !== undefined) await writeSnapshot(content, all.tool.clock, write);
+          if (!isBackup || compacted > 0 || file.difference !== undefined) await writeStoreAsSnapshot(content, all.tool.clock, write);
           else for (let bytes = Buffer.allocUnsafe(copyBytes), n = 0; (n = file.read(bytes, sizeBytes)) > 0;) write(bytes.subarray(0, n));
           part.finish();
-          const advice = [...adviseOnSize(sizeBytes, revision, entry.quotaBytes), ...adviseOnBump(revision, seenRevision ?? revision, 0)];
-          for (const line of advice) stderr(`${line}\n`);
+          const advice = [...adviseOnQuota(sizeBytes, revision, entry.quotaBytes), ...adviseOnRevisionBump(revision, seenRevision ?? revision, 0)];
+          for (const line of advice) writeStderr(`${line}\n`);
         });
       } catch (error) {
         part.abandon();
-        if (error instanceof WrittenByOther)
+        if (error instanceof ConcurrentFileWriteError)
           throw new CommandError(ExitCode.IO, `another process writes ${part.path}, too`, { cause: error });
-        throw (error as NodeJS.ErrnoException).syscall === undefined ? error : new CommandError(ExitCode.IO, ioText(error));
+        throw (error as NodeJS.ErrnoException).syscall === undefined ? error : new CommandError(ExitCode.IO, formatIoError(error));
       }
       return 0;
     }),

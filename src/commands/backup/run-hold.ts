@@ -3,19 +3,19 @@
  * time. With it, runs on all machines can distinguish the remains of a killed run from a backup in
  * progress. Only the clock of the place is used, since it is the same for all machines.
  */
-import { counted } from '../cli/words.ts';
-import { dataOf, entryOf, isPartOfChanges, partOf, signOf } from './catalogue.ts';
-import { BackupError, placeErrorText } from './backup-error.ts';
-import { partEnd, type Place, type Stored } from './place.ts';
-import { endSign, isWhole } from './sign.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { backupDataFileName, manifestFileName, isPartialChainFile, parseBackupFileName, heartbeatFileName } from './catalogue.ts';
+import { BackupError, describeStorageError } from './backup-error.ts';
+import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from './place.ts';
+import { finishRunFile, isBackupRunComplete } from './sign.ts';
 
 /** After this many consecutive failures, assume that the place does not allow removing files. */
-const refusalsMax = 3;
+const removalFailuresMax = 3;
 /** How many updates a run makes in the time after which it is considered dead. */
-const signs = 10;
+const heartbeatsPerTimeout = 10;
 
-export class RunHold {
-  readonly #place: Place;
+export class BackupRunHeartbeat {
+  readonly #place: BackupStorage;
   readonly #name: string;
   readonly #silenceMs: number;
   #text = Buffer.from(`${process.pid}\n`, 'latin1');
@@ -33,24 +33,24 @@ export class RunHold {
    * @param silenceMs  after this time without an update, a run is considered dead. Must be the same
    * for all runs that write to the place
    */
-  constructor(place: Place, stem: string, silenceMs: number) {
+  constructor(place: BackupStorage, stem: string, silenceMs: number) {
     this.#place = place;
-    this.#name = signOf(stem);
+    this.#name = heartbeatFileName(stem);
     this.#silenceMs = silenceMs;
   }
 
   /** Creates the file. Resolves with the current time of the place. */
   async begin(): Promise<number> {
-    await this.#sign();
+    await this.#writeRunFile();
     const now = (await this.#place.stat(this.#name))?.changedMs;
     if (now === undefined) throw new BackupError(`${this.#place.name} does not show a file that was just written`);
     this.#timer = setInterval(() => {
       // Errors are ignored here, since the next update follows soon. `check` throws if updates
       // failed for too long.
-      this.#writing ??= this.#sign()
+      this.#writing ??= this.#writeRunFile()
         .catch(() => undefined)
         .finally(() => (this.#writing = undefined));
-    }, this.#silenceMs / signs);
+    }, this.#silenceMs / heartbeatsPerTimeout);
     return now;
   }
 
@@ -58,17 +58,17 @@ export class RunHold {
   async need(name: string): Promise<void> {
     this.#text = Buffer.from(`${process.pid}\n${name}\n`, 'latin1');
     await this.#writing;
-    await this.#sign();
+    await this.#writeRunFile();
   }
 
-  async #sign(): Promise<void> {
+  async #writeRunFile(): Promise<void> {
     const began = { mono: performance.now(), wall: Date.now() };
     await this.#place.write(this.#name, this.#text);
-    this.#look();
+    this.#trackHeartbeatGap();
     this.#last = began;
   }
 
-  #look(): void {
+  #trackHeartbeatGap(): void {
     this.#quiet = Math.max(this.#quiet, performance.now() - this.#last.mono, Date.now() - this.#last.wall);
   }
 
@@ -77,7 +77,7 @@ export class RunHold {
    * so only after twice this time without an update. @throws BackupError
    */
   check(): void {
-    this.#look();
+    this.#trackHeartbeatGap();
     if (this.#quiet > this.#silenceMs / 2)
       throw new BackupError(
         `${this.#place.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and others may have cleared parts of the backup`,
@@ -91,7 +91,7 @@ export class RunHold {
   async end(left = false): Promise<void> {
     clearInterval(this.#timer);
     await this.#writing;
-    if (!left) await endSign(this.#place, this.#name);
+    if (!left) await finishRunFile(this.#place, this.#name);
   }
 }
 
@@ -104,36 +104,36 @@ export class RunHold {
  * always include permission to remove. Signs without a backup are harmless and not reported
  * @returns names of the incomplete backups that were removed
  */
-export async function sweep(
-  place: Place,
-  files: readonly Stored[],
+export async function cleanUpKilledBackupRuns(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
   nowMs: number,
   silenceMs: number,
   tell: (problem: string) => void = () => undefined,
 ): Promise<readonly string[]> {
-  const byStem = new Map<string, Stored[]>();
+  const byStem = new Map<string, StorageFileInfo[]>();
   for (const file of files) {
-    const stem = partOf(file.name)?.stem;
+    const stem = parseBackupFileName(file.name)?.stem;
     if (stem !== undefined) byStem.set(stem, [...(byStem.get(stem) ?? []), file]);
   }
   const remains: { readonly data: string; readonly names: readonly string[]; readonly isBackup: boolean }[] = files
-    .filter(({ name, changedMs }) => isPartOfChanges(name) && nowMs - changedMs > silenceMs)
+    .filter(({ name, changedMs }) => isPartialChainFile(name) && nowMs - changedMs > silenceMs)
     .map(({ name }) => ({ data: name, names: [name], isBackup: false }));
   for (const [stem, parts] of byStem) {
     if (parts.some((f) => nowMs - f.changedMs <= silenceMs)) continue;
     const has = (name: string): boolean => parts.some((f) => f.name === name);
-    const [data, entry, sign] = [dataOf(stem), entryOf(stem), signOf(stem)];
+    const [data, entry, sign] = [backupDataFileName(stem), manifestFileName(stem), heartbeatFileName(stem)];
     // A file that was written long after the last sign of life is not from that run: somebody
     // copied the sign, and later the backup.
     const diedMs = (parts.find((f) => f.name === sign)?.changedMs ?? -Infinity) + silenceMs;
     const isLeft = (name: string): boolean => parts.some((f) => f.name === name && f.changedMs <= diedMs);
-    const whole = has(entry) || (has(data) && has(sign) && (await isWhole(place, sign)));
+    const whole = has(entry) || (has(data) && has(sign) && (await isBackupRunComplete(place, sign)));
     const stays = (name: string): boolean =>
-      name === entry || (name === data && (whole || !isLeft(name))) || (name === data + partEnd && !isLeft(name));
+      name === entry || (name === data && (whole || !isLeft(name))) || (name === data + partialFileSuffix && !isLeft(name));
     const left = parts.map((f) => f.name).filter((name) => !stays(name));
     // Remove the sign last. As long as it exists, a later run can recognize the other files.
     left.sort((a, b) => Number(a === sign) - Number(b === sign));
-    const isBackup = !whole && left.some((name) => name === data || name === data + partEnd);
+    const isBackup = !whole && left.some((name) => name === data || name === data + partialFileSuffix);
     if (left.length > 0) remains.push({ data, names: left, isBackup });
   }
   // Remove large files first, in case later removals fail.
@@ -141,18 +141,18 @@ export async function sweep(
   const unfinished = remains.filter((one) => one.isBackup).length;
   const cleared: string[] = [];
   let why = '';
-  for (let i = 0, refusals = 0; i < remains.length && refusals < refusalsMax; i++) {
+  for (let i = 0, refusals = 0; i < remains.length && refusals < removalFailuresMax; i++) {
     const { data, names, isBackup } = remains[i] as (typeof remains)[number];
     try {
       for (const name of names) await place.remove(name);
       refusals = 0;
       if (isBackup) cleared.push(data);
     } catch (error) {
-      why = placeErrorText(error);
+      why = describeStorageError(error);
       refusals++;
     }
   }
   if (cleared.length < unfinished)
-    tell(`what ${counted(unfinished - cleared.length, 'unfinished backup')} had left could not be removed: ${why}`);
+    tell(`what ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} had left could not be removed: ${why}`);
   return cleared;
 }

@@ -1,26 +1,26 @@
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counted } from '../cli/words.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { stopSignal } from '../process/signals.ts';
-import { byName } from '../util/snapshot.ts';
-import { removeMarks } from './marks.ts';
-import { clusterIdOf, takeSnapshot } from './members.ts';
-import type { Entry } from './catalogue.ts';
-import type { Encryption } from './encryption.ts';
-import type { JobStatus } from './job-status.ts';
-import { encryptFlags, encryptionOf } from './key-flags.ts';
-import type { BaseOptions, Made } from './make.ts';
-import { failure, type Opened, to, withPlace } from './open-place.ts';
-import { entriesText, entryObject, formatOf } from './print.ts';
-import { isFull, isThere, prune } from './prune.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { createStopSignal } from '../process/signals.ts';
+import { sortFlagsByName } from '../util/snapshot.ts';
+import { revokeMarkerLeases } from './marks.ts';
+import { fetchClusterIdHex, fetchSnapshotFromBestMember } from './members.ts';
+import type { Manifest } from './catalogue.ts';
+import type { BackupEncryption } from './encryption.ts';
+import type { BackupJobStatus } from './job-status.ts';
+import { encryptFlags, loadBackupEncryption } from './key-flags.ts';
+import type { ChainBaseOptions, BackupResult } from './make.ts';
+import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-place.ts';
+import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
+import { isOutOfSpaceError, backupStillExists, pruneBackups } from './prune.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
 const everyMinMs = 1000;
 /** The sign of life is updated ten times in this period. */
-const silenceMinMs = 5000;
+const heartbeatTimeoutMsMin = 5000;
 /**
  * Time between the bases of a continuous backup, unless `--every` sets another. A restore has to
  * read all changes after the last base.
@@ -29,36 +29,36 @@ const baseEveryMs = 24 * 3_600_000;
 /** The maximum of Node's timers. */
 const everyMaxMs = 2 ** 31 - 1;
 
-type Rules = ReturnType<Opened['backups']['parseKeep']>;
+type RetentionRules = ReturnType<BackupContext['backups']['parseRetentionRules']>;
 
 /** The backup was made, but old ones could not be removed. */
-class NotCleared extends CommandError {}
+class PruneFailedError extends CommandError {}
 
 interface RunOptions {
-  readonly key: Encryption | undefined;
-  readonly rules: Rules;
+  readonly key: BackupEncryption | undefined;
+  readonly rules: RetentionRules;
   readonly stop: AbortSignal;
-  /** See `MakeOptions`. */
+  /** See `MakeBackupOptions`. */
   readonly wholeEveryMs: number;
   /** Creates the folder of the place if it does not exist. */
   readonly make: boolean;
   /** Set if this backup is the base of a continuous backup. */
-  readonly line?: BaseOptions;
+  readonly line?: ChainBaseOptions;
   /** Called when the backup is listed, before old ones are removed. */
-  readonly made?: (entry: Entry) => void;
+  readonly made?: (entry: Manifest) => void;
 }
 
 /**
- * Makes a backup, lists and prints it, then removes old ones. @throws NotCleared if only the
+ * Makes a backup, lists and prints it, then removes old ones. @throws PruneFailedError if only the
  * removal failed
  */
-async function once(inv: Invocation, { key, rules, stop, wholeEveryMs, make, line, made }: RunOptions): Promise<void> {
-  const format = await formatOf(inv);
-  await withPlace(
+async function backUpOnce(inv: CommandInvocation, { key, rules, stop, wholeEveryMs, make, line, made }: RunOptions): Promise<void> {
+  const format = await parseBackupOutputFormat(inv);
+  await withStorage(
     inv,
     'to',
     async ({ backups, offline, tool, place, quiet }) => {
-      const attempt = async (everyMs = wholeEveryMs): Promise<Made> => {
+      const attempt = async (everyMs = wholeEveryMs): Promise<BackupResult> => {
         let left: bigint[] = [];
         const making = backups.makeBackup({
           place,
@@ -68,7 +68,7 @@ async function once(inv: Invocation, { key, rules, stop, wholeEveryMs, make, lin
           line,
           wholeEveryMs: everyMs,
           take: async (write, restart, mark, wholeOf) => {
-            const taken = await takeSnapshot(inv, write, restart, stop, mark, wholeOf);
+            const taken = await fetchSnapshotFromBestMember(inv, write, restart, stop, mark, wholeOf);
             left = [mark];
             return taken;
           },
@@ -77,13 +77,13 @@ async function once(inv: Invocation, { key, rules, stop, wholeEveryMs, make, lin
               stop.throwIfAborted();
               tool.progress?.(p);
             };
-            return offline.checkSnapshot({ ...tool, progress }, snapshot, tracer);
+            return offline.checkSnapshotRestorable({ ...tool, progress }, snapshot, tracer);
           },
         });
         return making.catch(async (error: unknown) => {
           // Without this, a run that always fails would create more and more leases.
-          await removeMarks(inv, left);
-          if (error instanceof backups.NotContinued) return attempt(0);
+          await revokeMarkerLeases(inv, left);
+          if (error instanceof backups.BaseMismatch) return attempt(0);
           throw error;
         });
       };
@@ -93,29 +93,29 @@ async function once(inv: Invocation, { key, rules, stop, wholeEveryMs, make, lin
         marksServed = [],
         notes = [],
       } = await attempt().catch(async (error: unknown) => {
-        if (rules.length === 0 || !isFull(error)) throw error;
+        if (rules.length === 0 || !isOutOfSpaceError(error)) throw error;
         quiet();
         // Old backups are normally removed after a new one was made. If there is no space for a new
         // one, remove them first.
-        if ((await prune(backups, place, rules, { clusterId: await clusterIdOf(inv), tell: stderr, stop })) === 0) throw error;
+        if ((await pruneBackups(backups, place, rules, { clusterId: await fetchClusterIdHex(inv), tell: writeStderr, stop })) === 0) throw error;
         return attempt();
       });
       quiet();
-      if (cleared > 0) stderr(`cleared what ${counted(cleared, 'unfinished backup')} had left\n`);
-      for (const note of notes) stderr(`${note}\n`);
-      stdout(format === 'json' ? `${JSON.stringify(entryObject(entry))}\n` : await entriesText([entry], format));
+      if (cleared > 0) writeStderr(`cleared what ${pluralizeCount(cleared, 'unfinished backup')} had left\n`);
+      for (const note of notes) writeStderr(`${note}\n`);
+      writeStdout(format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format));
       made?.(entry);
-      await removeMarks(inv, marksServed);
+      await revokeMarkerLeases(inv, marksServed);
       if (rules.length === 0) return;
       let there: boolean;
       try {
-        await prune(backups, place, rules, { clusterId: entry.clusterId, made: entry, tell: stderr, stop });
-        there = await isThere(backups, place, entry);
+        await pruneBackups(backups, place, rules, { clusterId: entry.clusterId, made: entry, tell: writeStderr, stop });
+        there = await backupStillExists(backups, place, entry);
       } catch (error) {
-        const told = failure(error, backups, offline);
-        if (stop.aborted) throw new NotCleared(ExitCode.Interrupted, `interrupted: ${entry.name} was made, and old backups may be left`);
+        const told = toBackupCommandError(error, backups, offline);
+        if (stop.aborted) throw new PruneFailedError(ExitCode.Interrupted, `interrupted: ${entry.name} was made, and old backups may be left`);
         if (!(told instanceof CommandError)) throw told;
-        throw new NotCleared(told.exit, `${entry.name} was made, but old backups could not be removed: ${told.message}`, { cause: told });
+        throw new PruneFailedError(told.exit, `${entry.name} was made, but old backups could not be removed: ${told.message}`, { cause: told });
       }
       if (!there)
         throw new backups.BackupError(`${entry.name} was made, and is not in ${place.name} any more`, 'look who else removes files there');
@@ -125,7 +125,7 @@ async function once(inv: Invocation, { key, rules, stop, wholeEveryMs, make, lin
 }
 
 /** Makes backups until the signal. Failures are printed, and the next attempt follows. */
-async function everySoOften(inv: Invocation, everyMs: number, options: RunOptions, status: JobStatus): Promise<void> {
+async function backUpPeriodically(inv: CommandInvocation, everyMs: number, options: RunOptions, status: BackupJobStatus): Promise<void> {
   const { stop } = options;
   // If the folder existed earlier and is gone, its disk is no longer mounted. Creating the folder
   // again would fill the disk below the mount point.
@@ -133,17 +133,17 @@ async function everySoOften(inv: Invocation, everyMs: number, options: RunOption
   for (let failures = 0; !stop.aborted;) {
     const began = performance.now();
     try {
-      await once(inv, { ...options, make, made: (entry) => status.backupMade(entry) });
+      await backUpOnce(inv, { ...options, make, made: (entry) => status.backupMade(entry) });
       failures = 0;
       make = false;
     } catch (error) {
       if (stop.aborted) return;
       if (!(error instanceof CommandError)) throw error;
-      const isMade = error instanceof NotCleared;
+      const isMade = error instanceof PruneFailedError;
       status.failed({ isBackupMade: isMade });
-      if (!isMade) stderr(`${new Date().toISOString()} no backup was made\n`);
-      const { tellError } = await import('../cli/tell-error.ts');
-      tellError(error, inv);
+      if (!isMade) writeStderr(`${new Date().toISOString()} no backup was made\n`);
+      const { reportCommandError } = await import('../cli/tell-error.ts');
+      reportCommandError(error, inv);
       failures = isMade ? 0 : failures + 1;
       make &&= !isMade;
     }
@@ -156,8 +156,8 @@ async function everySoOften(inv: Invocation, everyMs: number, options: RunOption
  * Backs up every change, with a base from time to time. @returns whether nothing is missing at the
  * end
  */
-async function continuously(inv: Invocation, everyMs: number, options: RunOptions, status: JobStatus): Promise<boolean> {
-  const [{ runContinuous }, { tellError }, { RealClock }] = await Promise.all([
+async function backUpContinuously(inv: CommandInvocation, everyMs: number, options: RunOptions, status: BackupJobStatus): Promise<boolean> {
+  const [{ runContinuousBackup }, { reportCommandError }, { RealClock }] = await Promise.all([
     import('./continuous/continuous.ts'),
     import('../cli/tell-error.ts'),
     import('../../host/real-clock.ts'),
@@ -165,19 +165,19 @@ async function continuously(inv: Invocation, everyMs: number, options: RunOption
   const tell = (error: unknown): void => {
     if (!(error instanceof CommandError)) throw error;
     status.failed();
-    stderr(`${new Date().toISOString()} `);
-    tellError(error, inv);
+    writeStderr(`${new Date().toISOString()} `);
+    reportCommandError(error, inv);
   };
-  return runContinuous(inv, {
+  return runContinuousBackup(inv, {
     ...options,
     everyMs,
     tell,
     clock: new RealClock(),
     observe: (event) => status.observe(event),
     makeBase: async (line) => {
-      let base: Entry | undefined;
+      let base: Manifest | undefined;
       // The folder exists already, unless its disk is no longer mounted.
-      await once(inv, { ...options, make: false, line, made: (entry) => (base = entry) }).catch((error: unknown) => {
+      await backUpOnce(inv, { ...options, make: false, line, made: (entry) => (base = entry) }).catch((error: unknown) => {
         if (base === undefined) throw error;
         tell(error);
       });
@@ -189,21 +189,21 @@ async function continuously(inv: Invocation, everyMs: number, options: RunOption
 }
 
 /** Runs until the signal. @returns the exit code */
-async function asService(inv: Invocation, options: RunOptions): Promise<number> {
-  const [{ checkServiceSettings }, { JobStatus }, { serveMetrics }, { RealClock }] = await Promise.all([
+async function runAsService(inv: CommandInvocation, options: RunOptions): Promise<number> {
+  const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] = await Promise.all([
     import('./preflight.ts'),
     import('./job-status.ts'),
     import('./metrics-server.ts'),
     import('../../host/real-clock.ts'),
   ]);
-  await checkServiceSettings(inv);
+  await checkBackupServiceSettings(inv);
   const everyMs = inv.flags.duration('every') || baseEveryMs;
   const isContinuous = inv.flags.bool('continuous');
-  const status = new JobStatus(new RealClock(), { everyMs, isContinuous });
-  const closeMetrics = await serveMetrics(inv.flags.strings('listen-metrics-urls'), status);
+  const status = new BackupJobStatus(new RealClock(), { everyMs, isContinuous });
+  const closeMetrics = await serveBackupMetrics(inv.flags.strings('listen-metrics-urls'), status);
   try {
-    if (isContinuous) return (await continuously(inv, everyMs, options, status)) ? 0 : ExitCode.Error;
-    await everySoOften(inv, everyMs, options, status);
+    if (isContinuous) return (await backUpContinuously(inv, everyMs, options, status)) ? 0 : ExitCode.Error;
+    await backUpPeriodically(inv, everyMs, options, status);
     return 0;
   } finally {
     closeMetrics();
@@ -224,7 +224,7 @@ async function pause(ms: number, stop: AbortSignal): Promise<void> {
   });
 }
 
-export const run: CommandSpec = {
+export const backupRunCommand: CommandSpec = {
   name: 'run',
   summary: 'Make a backup, or one every so often',
   about: [
@@ -240,9 +240,9 @@ export const run: CommandSpec = {
     { command: 'backup run --to=/mnt/backups --continuous --keep=7d,4w', about: 'any moment of seven days, and four weeks' },
     { command: 'backup run --to=/mnt/backups --recipient=age1…', about: 'encrypted for a key that age-keygen made elsewhere' },
   ],
-  flags: byName([
+  flags: sortFlagsByName([
     ...encryptFlags,
-    ...to,
+    ...backupDestinationFlags,
     { name: 'continuous', type: 'bool', usage: 'go on, and keep every change, so that any moment can be restored' },
     { name: 'every', type: 'duration', value: 'TIME', usage: 'go on, with a backup every so often, such as 1h; 24h with --continuous' },
     { name: 'keep', type: 'strings', value: 'LIST', usage: 'which backups stay, such as 24h,7d,4w; all when not given' },
@@ -268,27 +268,27 @@ export const run: CommandSpec = {
   required: ['to'],
   async run(inv) {
     const { flags } = inv;
-    if (inv.args.length > 0) throw badArgs('backup run takes no arguments: the place is given by --to');
+    if (inv.args.length > 0) throw badArgsError('backup run takes no arguments: the place is given by --to');
     const everyMs = flags.duration('every');
-    if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs)) throw badArgs('--every is at least 1s and at most 596h');
-    if (flags.duration('silence') < silenceMinMs) throw badArgs('--silence is at least 5s');
-    if (flags.duration('whole-every') < 0) throw badArgs('--whole-every cannot be negative');
+    if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs)) throw badArgsError('--every is at least 1s and at most 596h');
+    if (flags.duration('silence') < heartbeatTimeoutMsMin) throw badArgsError('--silence is at least 5s');
+    if (flags.duration('whole-every') < 0) throw badArgsError('--whole-every cannot be negative');
     const isService = flags.bool('continuous') || everyMs > 0;
-    if (flags.given('listen-metrics-urls') && !isService) throw badArgs('--listen-metrics-urls requires --every or --continuous');
+    if (flags.given('listen-metrics-urls') && !isService) throw badArgsError('--listen-metrics-urls requires --every or --continuous');
     const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
-    let rules: Rules;
+    let rules: RetentionRules;
     try {
-      rules = backups.parseKeep(flags.strings('keep'));
+      rules = backups.parseRetentionRules(flags.strings('keep'));
     } catch (error) {
-      throw failure(error, backups, offline);
+      throw toBackupCommandError(error, backups, offline);
     }
     inv.readEnvironment();
-    const key = await encryptionOf(inv, backups);
-    const stop = stopSignal();
+    const key = await loadBackupEncryption(inv, backups);
+    const stop = createStopSignal();
     const options = { key, rules, stop, wholeEveryMs: flags.duration('whole-every'), make: true };
-    if (isService) return asService(inv, options);
-    await once(inv, options).catch((error: unknown) => {
-      throw stop.aborted && !(error instanceof NotCleared)
+    if (isService) return runAsService(inv, options);
+    await backUpOnce(inv, options).catch((error: unknown) => {
+      throw stop.aborted && !(error instanceof PruneFailedError)
         ? new CommandError(ExitCode.Interrupted, 'interrupted: no backup was made')
         : error;
     });

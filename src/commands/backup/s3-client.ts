@@ -8,12 +8,12 @@ import { createHash, type Hash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BackupError } from './backup-error.ts';
-import { CredentialCache } from './s3-credential-cache.ts';
-import { IssuerUnavailable } from './s3-credential-providers.ts';
-import type { Credentials } from './s3-credentials.ts';
-import { Http, type HttpAnswer, type HttpRequest } from './s3-http.ts';
+import { S3CredentialCache } from './s3-credential-cache.ts';
+import { CredentialIssuerUnavailable } from './s3-credential-providers.ts';
+import type { S3Credentials } from './s3-credentials.ts';
+import { S3HttpClient, type S3HttpResponse, type S3HttpRequest } from './s3-http.ts';
 import type { S3Settings } from './s3-settings.ts';
-import { rootOf, textOf } from './s3-xml.ts';
+import { xmlRootName, xmlElementText } from './s3-xml.ts';
 
 /**
  * Number of attempts, and the pause after the first one, ms. The pause doubles after each attempt.
@@ -30,7 +30,7 @@ const timeoutMsMax = 30_000;
 /** The slowest connection for which the time limits are enough, bytes per ms. */
 const bytesPerMsMin = 50;
 /** Time limit for the only attempt to remove leftover files after a signal to stop. */
-const farewellMs = 5_000;
+const cleanupTimeoutMs = 5_000;
 /**
  * Services refuse requests whose time differs by more than 15 minutes. AWS's programs correct a
  * difference of more than 5 minutes.
@@ -38,7 +38,7 @@ const farewellMs = 5_000;
 const skewMaxMs = 5 * 60_000;
 
 /** Temporary errors, for which another attempt is useful whatever the HTTP status is. */
-const passing = new Set([
+const transientErrorCodes = new Set([
   'BandwidthLimitExceeded',
   'InternalError',
   'OperationAborted',
@@ -55,11 +55,11 @@ const passing = new Set([
   'TooManyRequests',
   'TooManyRequestsException',
 ]);
-const passingStatuses: readonly number[] = [408, 429, 500, 502, 503, 504, 509];
+const transientStatuses: readonly number[] = [408, 429, 500, 502, 503, 504, 509];
 /** Services refuse expired or revoked credentials with any of these, and with error codes of their own. */
-const refusalStatuses: readonly number[] = [400, 401, 403];
+const authFailureStatuses: readonly number[] = [400, 401, 403];
 
-export interface Ask {
+export interface S3RequestOptions {
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
@@ -67,13 +67,13 @@ export interface Ask {
   readonly timeoutMs?: number;
 }
 
-export interface Answer extends HttpAnswer {
+export interface S3Response extends S3HttpResponse {
   /** S3's error code; empty if the request succeeded. */
   readonly code: string;
 }
 
 /** Clock, pauses and random numbers, which tests replace. */
-export interface S3Time {
+export interface S3RetryClock {
   now(): number;
   /** Keeps the process alive during the pause. @throws if `stop` is aborted */
   pause(ms: number, stop: AbortSignal | undefined): Promise<void>;
@@ -83,7 +83,7 @@ export interface S3Time {
   random(): number;
 }
 
-const realTime: S3Time = {
+const realTime: S3RetryClock = {
   now: () => Date.now(),
   pause: (ms, stop) => pause(ms, undefined, stop === undefined ? {} : { signal: stop }),
   limit: (ms) => AbortSignal.timeout(ms),
@@ -95,19 +95,19 @@ export class S3Client {
   readonly #name: string;
   readonly #settings: S3Settings;
   readonly #stop: AbortSignal | undefined;
-  readonly #time: S3Time;
-  readonly #http: Http;
-  readonly #credentials: CredentialCache;
+  readonly #time: S3RetryClock;
+  readonly #http: S3HttpClient;
+  readonly #credentials: S3CredentialCache;
   /** How far the service's clock is ahead of this machine's. */
   #skewMs = 0;
 
-  constructor(name: string, settings: S3Settings, stop: AbortSignal | undefined, time: S3Time = realTime) {
+  constructor(name: string, settings: S3Settings, stop: AbortSignal | undefined, time: S3RetryClock = realTime) {
     this.#name = name;
     this.#settings = settings;
-    this.#credentials = new CredentialCache(settings.loadCredentials, () => time.now() + this.#skewMs);
+    this.#credentials = new S3CredentialCache(settings.loadCredentials, () => time.now() + this.#skewMs);
     this.#stop = stop;
     this.#time = time;
-    this.#http = new Http(settings);
+    this.#http = new S3HttpClient(settings);
   }
 
   /**
@@ -117,26 +117,26 @@ export class S3Client {
    * @throws BackupError if the status is not among `statuses`, or if an answer with status 200
    * contains an error
    */
-  async ask(method: string, name: string, statuses: readonly number[], ask: Ask = {}): Promise<Answer> {
+  async ask(method: string, name: string, statuses: readonly number[], ask: S3RequestOptions = {}): Promise<S3Response> {
     const url = this.#urlOf(name, ask.query);
     const headers = { ...ask.headers, ...checksums(ask.body) };
     const stop = method === 'DELETE' ? undefined : this.#stop;
     const bodyMs = Math.ceil((ask.body?.length ?? 0) / bytesPerMsMin);
     /** The first refusal. It is final unless a reload gives other credentials. */
-    let refusal: { readonly credentials: Credentials; readonly answer: Answer } | undefined;
+    let refusal: { readonly credentials: S3Credentials; readonly answer: S3Response } | undefined;
     for (let attempt = 1; ; attempt++) {
       stop?.throwIfAborted();
       const leaving = this.#stop?.aborted === true;
       const limitMs = ask.timeoutMs ?? Math.min(timeoutMsMax, timeoutMs * 2 ** (attempt - 1)) + bodyMs;
-      let credentials: Credentials | undefined;
-      let answer: Answer | undefined;
+      let credentials: S3Credentials | undefined;
+      let answer: S3Response | undefined;
       let failed: unknown;
       try {
-        credentials = await this.#credentials.get(leaving ? this.#time.limit(farewellMs) : stop);
+        credentials = await this.#credentials.get(leaving ? this.#time.limit(cleanupTimeoutMs) : stop);
         if (refusal !== undefined && areSame(credentials, refusal.credentials)) answer = refusal.answer;
         else {
-          const signal = AbortSignal.any([this.#time.limit(leaving ? farewellMs : limitMs), ...(stop === undefined ? [] : [stop])]);
-          answer = await this.#once(url, credentials, { method, headers, body: ask.body, signal });
+          const signal = AbortSignal.any([this.#time.limit(leaving ? cleanupTimeoutMs : limitMs), ...(stop === undefined ? [] : [stop])]);
+          answer = await this.#sendOnce(url, credentials, { method, headers, body: ask.body, signal });
         }
       } catch (error) {
         failed = error;
@@ -145,25 +145,25 @@ export class S3Client {
       if (answer !== undefined && statuses.includes(answer.status) && !(answer.status === 200 && answer.code !== '')) return answer;
       stop?.throwIfAborted();
       const isLast = attempt === attempts || leaving;
-      const isTemporary = credentials === undefined ? failed instanceof IssuerUnavailable : this.#mayPass(answer);
-      if (!isTemporary && refusal === undefined && credentials !== undefined && answer && refusalStatuses.includes(answer.status)) {
+      const isTemporary = credentials === undefined ? failed instanceof CredentialIssuerUnavailable : this.#isRetryable(answer);
+      if (!isTemporary && refusal === undefined && credentials !== undefined && answer && authFailureStatuses.includes(answer.status)) {
         refusal = { credentials, answer };
         this.#credentials.refuse(credentials);
         if (!isLast) continue;
       }
-      if (isLast || !isTemporary) throw answer === undefined ? this.#unanswered(url, failed) : this.refused(name, answer);
+      if (isLast || !isTemporary) throw answer === undefined ? this.#noResponseError(url, failed) : this.refused(name, answer);
       await this.#time.pause(pauseMs * 2 ** attempt * (0.5 + this.#time.random() / 2), stop).catch(() => stop?.throwIfAborted());
     }
   }
 
-  #urlOf(name: string, query: Ask['query'] = {}): URL {
+  #urlOf(name: string, query: S3RequestOptions['query'] = {}): URL {
     const { bucketUrl, prefix } = this.#settings;
-    const path = name === '' ? '' : (prefix + name).split('/').map(encoded).join('/');
-    const pairs = Object.entries(query).map(([key, value]) => `${encoded(key)}=${encoded(value)}`);
+    const path = name === '' ? '' : (prefix + name).split('/').map(encodeSigningPath).join('/');
+    const pairs = Object.entries(query).map(([key, value]) => `${encodeSigningPath(key)}=${encodeSigningPath(value)}`);
     return new URL(`${bucketUrl}/${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`);
   }
 
-  async #once(url: URL, { accessKeyId, secretAccessKey, sessionToken }: Credentials, request: HttpRequest): Promise<Answer> {
+  async #sendOnce(url: URL, { accessKeyId, secretAccessKey, sessionToken }: S3Credentials, request: S3HttpRequest): Promise<S3Response> {
     const signer = new AwsV4Signer({
       method: request.method,
       url: url.href,
@@ -179,38 +179,38 @@ export class S3Client {
     // Request the bytes as they are stored, since proxies and some services would compress them.
     // Proxies may also change this header, so it is not signed.
     const answer = await this.#http.send(url, { ...request, headers: { ...signed, 'accept-encoding': 'identity' } });
-    return { ...answer, code: codeOf(answer) };
+    return { ...answer, code: parseErrorCode(answer) };
   }
 
   /** Whether another attempt with the same credentials may succeed. Corrects the clock difference for it. */
-  #mayPass(answer: Answer | undefined): boolean {
+  #isRetryable(answer: S3Response | undefined): boolean {
     if (answer === undefined) return true;
     const { status, headers, code } = answer;
-    if (passingStatuses.includes(status) || passing.has(code)) return true;
+    if (transientStatuses.includes(status) || transientErrorCodes.has(code)) return true;
     const skewMs = Date.parse(headers.date ?? '') - this.#time.now();
     if ((status !== 403 && status !== 400) || !(Math.abs(skewMs - this.#skewMs) > skewMaxMs)) return false;
     this.#skewMs = skewMs;
     return true;
   }
 
-  #unanswered(url: URL, error: unknown): BackupError {
+  #noResponseError(url: URL, error: unknown): BackupError {
     if (error instanceof BackupError) return error;
-    return new BackupError(`${url.origin} does not answer: ${reason(error)}`, undefined, { cause: error });
+    return new BackupError(`${url.origin} does not answer: ${innermostMessage(error)}`, undefined, { cause: error });
   }
 
   /** Converts an answer to an error. */
-  refused(name: string, { status, headers, body, code }: Answer): BackupError {
+  refused(name: string, { status, headers, body, code }: S3Response): BackupError {
     const text = body.toString('utf8');
-    const region = headerOf(headers, 'x-amz-bucket-region') || textOf(text, 'Region');
+    const region = getResponseHeader(headers, 'x-amz-bucket-region') || xmlElementText(text, 'Region');
     if (status >= 300 && status < 500 && region !== '' && region !== this.#settings.region)
       return new BackupError(`the bucket of ${this.#name} is in the region ${region}`, `set AWS_REGION=${region}`);
-    const message = textOf(text, 'Message');
+    const message = xmlElementText(text, 'Message');
     const what = `${this.#name}${name === '' ? '' : `, ${name}`}: ${code || `status ${status}`}${message === '' ? '' : ` (${message})`}`;
-    return new BackupError(what, remedyFor(status, code, headerOf(headers, 'location')));
+    return new BackupError(what, remedyFor(status, code, getResponseHeader(headers, 'location')));
   }
 }
 
-const areSame = (a: Credentials, b: Credentials): boolean =>
+const areSame = (a: S3Credentials, b: S3Credentials): boolean =>
   a.accessKeyId === b.accessKeyId && a.secretAccessKey === b.secretAccessKey && a.sessionToken === b.sessionToken;
 
 function remedyFor(status: number, code: string, location: string): string | undefined {
@@ -225,7 +225,7 @@ function remedyFor(status: number, code: string, location: string): string | und
  * Encodes a path as required for signatures (RFC 3986), so that the service does not encode it
  * differently.
  */
-function encoded(text: string): string {
+function encodeSigningPath(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*]/g, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
@@ -239,19 +239,19 @@ function checksums(body: Uint8Array | undefined): Readonly<Record<string, string
   return body === undefined ? sha256 : { ...sha256, 'content-md5': sum('md5').digest('base64') };
 }
 
-function codeOf({ body }: HttpAnswer): string {
+function parseErrorCode({ body }: S3HttpResponse): string {
   // Errors are small XML documents. A larger body is a file.
   if (body.length > 64 * 1024) return '';
   const text = body.toString('utf8');
-  return rootOf(text) === 'Error' ? textOf(text, 'Code') : '';
+  return xmlRootName(text) === 'Error' ? xmlElementText(text, 'Code') : '';
 }
 
-export function headerOf(headers: IncomingHttpHeaders, name: string): string {
+export function getResponseHeader(headers: IncomingHttpHeaders, name: string): string {
   return String(headers[name] ?? '');
 }
 
 /** The innermost cause is the most specific: `connect ECONNREFUSED 127.0.0.1:9000`. */
-function reason(error: unknown): string {
+function innermostMessage(error: unknown): string {
   let text = '';
   for (let e = error, depth = 0; e instanceof Error && depth < 8; e = e.cause, depth++)
     text = e.message || (e as NodeJS.ErrnoException).code || text;

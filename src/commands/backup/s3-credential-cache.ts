@@ -1,8 +1,8 @@
 /** Keeps the credentials for a bucket, and reloads them before they expire and after they were refused. */
 import { BackupError } from './backup-error.ts';
-import type { Credentials } from './s3-credentials.ts';
+import type { S3Credentials } from './s3-credentials.ts';
 
-export type LoadCredentials = (stop?: AbortSignal) => Promise<Credentials>;
+export type S3CredentialLoader = (stop?: AbortSignal) => Promise<S3Credentials>;
 
 /** Credentials are reloaded this long before they expire, or after half of their lifetime if that is later, ms. */
 const marginMs = 5 * 60_000;
@@ -11,20 +11,20 @@ const reloadGapMs = 1000;
 /** After a scheduled reload has failed, the old credentials are used for this long before the next attempt, ms. */
 const retryMs = 10_000;
 
-export class CredentialCache {
-  readonly #load: LoadCredentials;
+export class S3CredentialCache {
+  readonly #load: S3CredentialLoader;
   readonly #now: () => number;
-  #current: Credentials | undefined;
+  #current: S3Credentials | undefined;
   #reloadAtMs = 0;
-  #loading: Promise<Credentials> | undefined;
+  #loading: Promise<S3Credentials> | undefined;
 
-  constructor(load: LoadCredentials, now: () => number) {
+  constructor(load: S3CredentialLoader, now: () => number) {
     this.#load = load;
     this.#now = now;
   }
 
   /** @throws BackupError if there are no unexpired credentials and none can be loaded */
-  async get(stop?: AbortSignal): Promise<Credentials> {
+  async get(stop?: AbortSignal): Promise<S3Credentials> {
     const old = this.#current;
     if (old !== undefined && this.#now() < this.#reloadAtMs) return old;
     try {
@@ -38,11 +38,11 @@ export class CredentialCache {
   }
 
   /** Makes the next `get` reload, unless another request has already replaced these credentials. */
-  refuse(used: Credentials): void {
+  refuse(used: S3Credentials): void {
     if (this.#current === used) this.#current = undefined;
   }
 
-  #reload(stop: AbortSignal | undefined): Promise<Credentials> {
+  #reload(stop: AbortSignal | undefined): Promise<S3Credentials> {
     this.#loading ??= this.#load(stop)
       .then((loaded) => {
         const nowMs = this.#now();

@@ -4,22 +4,22 @@
  */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { decodeText } from '../../base/file-text.ts';
-import { ioText } from '../process/io-text.ts';
+import { decodeTextWithBom } from '../../base/file-text.ts';
+import { formatIoError } from '../process/io-text.ts';
 import { BackupError } from './backup-error.ts';
-import type { Credentials, CredentialSource } from './s3-credentials.ts';
-import { Http, type HttpRequest, type HttpRoute } from './s3-http.ts';
-import { textOf } from './s3-xml.ts';
+import type { S3Credentials, S3CredentialSource } from './s3-credentials.ts';
+import { S3HttpClient, type S3HttpRequest, type S3HttpRoute } from './s3-http.ts';
+import { xmlElementText } from './s3-xml.ts';
 
 /** The issuer of credentials is unreachable or busy. Another attempt may succeed. */
-export class IssuerUnavailable extends BackupError {}
+export class CredentialIssuerUnavailable extends BackupError {}
 
-export interface Issuers {
+export interface CredentialIssuerEndpoints {
   stsUrl(): URL;
-  routeTo(url: URL): HttpRoute;
+  routeTo(url: URL): S3HttpRoute;
 }
 
-type Source<Kind> = Extract<CredentialSource, { kind: Kind }>;
+type Source<Kind> = Extract<S3CredentialSource, { kind: Kind }>;
 type Fields = Readonly<Record<string, unknown>>;
 
 const commandMs = 60_000;
@@ -29,7 +29,7 @@ const requestMs = 10_000;
 const temporaryCodes: readonly string[] = ['IDPCommunicationError', 'InvalidIdentityToken', 'Throttling'];
 
 /** @throws BackupError, whose message never contains a secret */
-export async function fetchCredentials(source: CredentialSource, issuers: Issuers, stop?: AbortSignal): Promise<Credentials> {
+export async function fetchS3Credentials(source: S3CredentialSource, issuers: CredentialIssuerEndpoints, stop?: AbortSignal): Promise<S3Credentials> {
   switch (source.kind) {
     case 'static':
       return source.credentials;
@@ -42,10 +42,10 @@ export async function fetchCredentials(source: CredentialSource, issuers: Issuer
   }
 }
 
-async function fromProcess({ command, profile }: Source<'process'>, stop: AbortSignal | undefined): Promise<Credentials> {
+async function fromProcess({ command, profile }: Source<'process'>, stop: AbortSignal | undefined): Promise<S3Credentials> {
   const issuer = `credential_process of the profile ${profile}`;
   const output = await new Promise<string>((resolve, reject) => {
-    const child = spawn('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'], signal: limited(commandMs, stop) });
+    const child = spawn('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'], signal: timeoutSignal(commandMs, stop) });
     const fail = (why: string): void => {
       // A child of the shell may keep the pipe open.
       child.stdout.destroy();
@@ -57,14 +57,14 @@ async function fromProcess({ command, profile }: Source<'process'>, stop: AbortS
       if (printed.length > commandBytesMax) fail(`it printed more than ${commandBytesMax} bytes`);
     });
     child.on('error', (error) => fail(error.name === 'AbortError' ? 'it did not finish in time' : error.message));
-    child.once('close', (status, signal) => (status === 0 ? resolve(decodeText(printed)) : fail(signal ?? `exit status ${status}`)));
+    child.once('close', (status, signal) => (status === 0 ? resolve(decodeTextWithBom(printed)) : fail(signal ?? `exit status ${status}`)));
   });
   const fields = parseJson(output, issuer);
   if (fields['Version'] !== 1) throw new BackupError(`${issuer} did not print {"Version": 1, "AccessKeyId": …, "SecretAccessKey": …}`);
   return parseCredentials(fields, issuer);
 }
 
-async function fromWebIdentity(source: Source<'web-identity'>, issuers: Issuers, stop: AbortSignal | undefined): Promise<Credentials> {
+async function fromWebIdentity(source: Source<'web-identity'>, issuers: CredentialIssuerEndpoints, stop: AbortSignal | undefined): Promise<S3Credentials> {
   const url = issuers.stsUrl();
   const issuer = `STS at ${url.origin}`;
   const form = new URLSearchParams({
@@ -78,13 +78,13 @@ async function fromWebIdentity(source: Source<'web-identity'>, issuers: Issuers,
     method: 'POST',
     headers: { 'content-type': 'application/x-www-form-urlencoded' },
     body: Buffer.from(form.toString()),
-    signal: limited(requestMs, stop),
+    signal: timeoutSignal(requestMs, stop),
   });
   const names = ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration'];
-  return parseCredentials(Object.fromEntries(names.map((name) => [name, textOf(xml, name).trim()])), issuer);
+  return parseCredentials(Object.fromEntries(names.map((name) => [name, xmlElementText(xml, name).trim()])), issuer);
 }
 
-async function fromContainer(source: Source<'container'>, issuers: Issuers, stop: AbortSignal | undefined): Promise<Credentials> {
+async function fromContainer(source: Source<'container'>, issuers: CredentialIssuerEndpoints, stop: AbortSignal | undefined): Promise<S3Credentials> {
   const { url } = source;
   const issuer = `the container credentials endpoint ${url.origin}`;
   const token = source.tokenFile === '' ? source.token : readToken(source.tokenFile);
@@ -92,32 +92,32 @@ async function fromContainer(source: Source<'container'>, issuers: Issuers, stop
   // Plain HTTP is allowed only to local agents, which a proxy cannot reach.
   const route = url.protocol === 'http:' ? { ca: undefined, proxy: undefined } : issuers.routeTo(url);
   const headers = token === '' ? {} : { authorization: token };
-  const json = await request(issuer, url, route, { method: 'GET', headers, body: undefined, signal: limited(requestMs, stop) });
+  const json = await request(issuer, url, route, { method: 'GET', headers, body: undefined, signal: timeoutSignal(requestMs, stop) });
   const fields = parseJson(json, issuer);
   return parseCredentials({ ...fields, SessionToken: fields['Token'] }, issuer);
 }
 
-const limited = (ms: number, stop: AbortSignal | undefined): AbortSignal =>
+const timeoutSignal = (ms: number, stop: AbortSignal | undefined): AbortSignal =>
   AbortSignal.any([AbortSignal.timeout(ms), ...(stop === undefined ? [] : [stop])]);
 
 function readToken(file: string): string {
   try {
-    return decodeText(readFileSync(file)).trim();
+    return decodeTextWithBom(readFileSync(file)).trim();
   } catch (error) {
-    throw new BackupError(`the token for the bucket's credentials cannot be read: ${ioText(error)}`, undefined, { cause: error });
+    throw new BackupError(`the token for the bucket's credentials cannot be read: ${formatIoError(error)}`, undefined, { cause: error });
   }
 }
 
 /** @returns the body of a successful response */
-async function request(issuer: string, url: URL, route: HttpRoute, message: HttpRequest): Promise<string> {
-  const { status, body } = await new Http(route).send(url, message).catch((error: NodeJS.ErrnoException) => {
-    throw new IssuerUnavailable(`${issuer} is unreachable: ${error.message || error.code}`, undefined, { cause: error });
+async function request(issuer: string, url: URL, route: S3HttpRoute, message: S3HttpRequest): Promise<string> {
+  const { status, body } = await new S3HttpClient(route).send(url, message).catch((error: NodeJS.ErrnoException) => {
+    throw new CredentialIssuerUnavailable(`${issuer} is unreachable: ${error.message || error.code}`, undefined, { cause: error });
   });
   const text = body.toString('utf8');
   if (status === 200) return text;
-  const [code, reason] = [textOf(text, 'Code'), textOf(text, 'Message')];
+  const [code, reason] = [xmlElementText(text, 'Code'), xmlElementText(text, 'Message')];
   const failure = `${issuer} issued no credentials: ${code || `status ${status}`}${reason === '' ? '' : ` (${reason})`}`;
-  if (status >= 500 || status === 429 || temporaryCodes.includes(code)) throw new IssuerUnavailable(failure);
+  if (status >= 500 || status === 429 || temporaryCodes.includes(code)) throw new CredentialIssuerUnavailable(failure);
   throw new BackupError(failure, 'check the role, its trust policy and the token');
 }
 
@@ -129,7 +129,7 @@ function parseJson(text: string, issuer: string): Fields {
   }
 }
 
-function parseCredentials(fields: Fields, issuer: string): Credentials {
+function parseCredentials(fields: Fields, issuer: string): S3Credentials {
   const text = (name: string): string => (typeof fields[name] === 'string' ? fields[name] : '');
   const [accessKeyId, secretAccessKey] = [text('AccessKeyId'), text('SecretAccessKey')];
   if (accessKeyId === '' || secretAccessKey === '') throw new BackupError(`${issuer} returned no AccessKeyId and SecretAccessKey`);

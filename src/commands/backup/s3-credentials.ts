@@ -1,8 +1,8 @@
 /** Decides where the credentials for a bucket come from. `s3-credential-providers.ts` fetches them. */
 import { BackupError } from './backup-error.ts';
-import type { Env, Profile, Settings } from './s3-profile.ts';
+import type { AwsEnvironment, AwsProfile, AwsConfigSection } from './s3-profile.ts';
 
-export interface Credentials {
+export interface S3Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken: string | undefined;
@@ -10,8 +10,8 @@ export interface Credentials {
   readonly expiresMs?: number | undefined;
 }
 
-export type CredentialSource =
-  | { readonly kind: 'static'; readonly credentials: Credentials }
+export type S3CredentialSource =
+  | { readonly kind: 'static'; readonly credentials: S3Credentials }
   | { readonly kind: 'process'; readonly command: string; readonly profile: string }
   | { readonly kind: 'web-identity'; readonly roleArn: string; readonly tokenFile: string; readonly sessionName: string }
   | { readonly kind: 'container'; readonly url: URL; readonly token: string; readonly tokenFile: string };
@@ -26,7 +26,7 @@ const plainHosts = /^(localhost|127(\.\d+){3}|\[::1\]|169\.254\.170\.23?|\[fd00:
  * The order is: keys in the environment, the profile, web identity, container credentials.
  * @throws BackupError if there is no source, or one that is incomplete or not supported
  */
-export function chooseCredentialSource(env: Env, profile: Profile): CredentialSource {
+export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile): S3CredentialSource {
   const variable = (key: string): string => env[key] ?? '';
   const accessKeyId = variable('AWS_ACCESS_KEY_ID');
   if (accessKeyId !== '') {
@@ -52,7 +52,7 @@ export function chooseCredentialSource(env: Env, profile: Profile): CredentialSo
     return { kind: 'web-identity', roleArn: setting('role_arn'), tokenFile, sessionName };
   }
   const command = setting('credential_process');
-  const credentials = keysIn(profile.credentials) ?? (command === '' ? keysIn(profile.config) : undefined);
+  const credentials = readStaticKeys(profile.credentials) ?? (command === '' ? readStaticKeys(profile.config) : undefined);
   if (credentials !== undefined) return { kind: 'static', credentials };
   if (command !== '') return { kind: 'process', command, profile: name };
 
@@ -78,7 +78,7 @@ export function chooseCredentialSource(env: Env, profile: Profile): CredentialSo
   );
 }
 
-function keysIn(settings: Settings): Credentials | undefined {
+function readStaticKeys(settings: AwsConfigSection): S3Credentials | undefined {
   const accessKeyId = settings.get('aws_access_key_id') ?? '';
   const secretAccessKey = settings.get('aws_secret_access_key') ?? '';
   if (accessKeyId === '' || secretAccessKey === '') return undefined;
@@ -89,7 +89,7 @@ function keysIn(settings: Settings): Credentials | undefined {
   };
 }
 
-function containerUrl(env: Env): URL | undefined {
+function containerUrl(env: AwsEnvironment): URL | undefined {
   const path = env['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'] ?? '';
   if (path !== '') return new URL(`http://${ecsAgent}/${path.replace(/^\//, '')}`);
   const text = env['AWS_CONTAINER_CREDENTIALS_FULL_URI'] ?? '';

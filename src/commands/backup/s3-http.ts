@@ -9,20 +9,20 @@ import type { Duplex } from 'node:stream';
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { BackupError } from './backup-error.ts';
 
-export interface HttpRequest {
+export interface S3HttpRequest {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | undefined;
   readonly signal: AbortSignal;
 }
 
-export interface HttpAnswer {
+export interface S3HttpResponse {
   readonly status: number;
   readonly headers: http.IncomingHttpHeaders;
   readonly body: Buffer;
 }
 
-export interface HttpRoute {
+export interface S3HttpRoute {
   /** CA certificates for the service, PEM. */
   readonly ca: string | undefined;
   readonly proxy: URL | undefined;
@@ -32,21 +32,21 @@ export interface HttpRoute {
  * A page of a listing has up to 1000 names of 1 KiB, and each byte may be encoded with three
  * characters. Parts of files have 16 MiB.
  */
-const answerBytesMax = 32 * 1024 * 1024;
+const responseBytesMax = 32 * 1024 * 1024;
 /**
  * Some services never close idle connections, and a command that runs for years opens new ones for
  * each backup.
  */
 const idleMsMax = 10_000;
 
-export class Http {
+export class S3HttpClient {
   readonly #proxy: URL | undefined;
   readonly #trust: { readonly secureContext?: SecureContext };
   readonly #plain: http.Agent;
   readonly #secure: https.Agent;
 
   /** @param idleMs  connections that are idle for this long are closed */
-  constructor({ ca, proxy }: HttpRoute, idleMs = idleMsMax) {
+  constructor({ ca, proxy }: S3HttpRoute, idleMs = idleMsMax) {
     this.#proxy = proxy;
     // Accept a server certificate that is listed directly as a CA, as Go programs do.
     const options: SecureContextOptions & { readonly allowPartialTrustChain: boolean } = { ca, allowPartialTrustChain: true };
@@ -56,7 +56,7 @@ export class Http {
   }
 
   /** Resolves when the answer is complete, whatever its status is. Does not follow redirects. */
-  async send(url: URL, { method, headers, body, signal }: HttpRequest): Promise<HttpAnswer> {
+  async send(url: URL, { method, headers, body, signal }: S3HttpRequest): Promise<S3HttpResponse> {
     const length = body === undefined ? {} : { 'content-length': String(body.length) };
     const request = await this.#request(url, { method, signal, headers: { ...headers, ...length } });
     return new Promise((resolve, reject) => {
@@ -67,7 +67,7 @@ export class Http {
         response.on('data', (part: Buffer) => {
           parts.push(part);
           bytes += part.length;
-          if (bytes > answerBytesMax) response.destroy(new Error(`the answer has more than ${answerBytesMax} bytes`));
+          if (bytes > responseBytesMax) response.destroy(new Error(`the answer has more than ${responseBytesMax} bytes`));
         });
         response.once('error', reject);
         response.once('end', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts) }));
@@ -86,7 +86,7 @@ export class Http {
       return https.request(url, { ...options, createConnection: () => secured });
     }
     if (proxy === undefined) return http.request(url, { ...options, agent: this.#plain });
-    const headers = { ...options.headers, host: url.host, ...loginTo(proxy) };
+    const headers = { ...options.headers, host: url.host, ...proxyAuthHeaders(proxy) };
     return clientFor(proxy).request(proxy, { ...options, headers, path: url.href });
   }
 }
@@ -105,7 +105,7 @@ const clientFor = ({ protocol }: URL): typeof http | typeof https => (protocol =
  */
 async function tunnel(proxy: URL, { hostname, port }: URL, signal: AbortSignal): Promise<Duplex> {
   const path = `${hostname}:${port || 443}`;
-  const headers = { host: path, ...loginTo(proxy) };
+  const headers = { host: path, ...proxyAuthHeaders(proxy) };
   return new Promise((resolve, reject) => {
     const asked = clientFor(proxy).request(proxy, { method: 'CONNECT', path, headers, signal, agent: false });
     asked.once('error', reject);
@@ -118,7 +118,7 @@ async function tunnel(proxy: URL, { hostname, port }: URL, signal: AbortSignal):
   });
 }
 
-function loginTo({ username, password }: URL): Readonly<Record<string, string>> {
+function proxyAuthHeaders({ username, password }: URL): Readonly<Record<string, string>> {
   if (username === '') return {};
   const login = `${decodeURIComponent(username)}:${decodeURIComponent(password)}`;
   return { 'proxy-authorization': `Basic ${Buffer.from(login).toString('base64')}` };

@@ -5,31 +5,31 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { decodeText } from '../../base/file-text.ts';
+import { decodeTextWithBom } from '../../base/file-text.ts';
 import { BackupError } from './backup-error.ts';
 
-export type Env = Readonly<Partial<Record<string, string>>>;
+export type AwsEnvironment = Readonly<Partial<Record<string, string>>>;
 
 /**
  * Values by name, in lower case. A nested setting has its parent's name in front:
  * `s3.endpoint_url`.
  */
-export type Settings = ReadonlyMap<string, string>;
+export type AwsConfigSection = ReadonlyMap<string, string>;
 
-export interface Profile {
+export interface AwsProfile {
   readonly name: string;
   /** False if neither file has the profile. */
   readonly found: boolean;
   /** The settings of both files. If both have one, that of the credentials file is used. */
-  readonly settings: Settings;
+  readonly settings: AwsConfigSection;
   /**
    * The settings of each file separately. An access key id and its secret must come from the same
    * file.
    */
-  readonly config: Settings;
-  readonly credentials: Settings;
+  readonly config: AwsConfigSection;
+  readonly credentials: AwsConfigSection;
   /** The settings of the `[services NAME]` section that the profile selects. */
-  readonly services: Settings;
+  readonly services: AwsConfigSection;
   /**
    * Why one of the files cannot be read although it exists. Thrown only if a setting from it may be
    * needed.
@@ -39,14 +39,14 @@ export interface Profile {
   readonly files: { readonly config: string; readonly credentials: string };
 }
 
-export function readProfile(env: Env): Profile {
+export function readAwsProfile(env: AwsEnvironment): AwsProfile {
   const name = env['AWS_PROFILE'] || env['AWS_DEFAULT_PROFILE'] || 'default';
   const files = {
     config: pathOf(env['AWS_CONFIG_FILE'] || '~/.aws/config'),
     credentials: pathOf(env['AWS_SHARED_CREDENTIALS_FILE'] || '~/.aws/credentials'),
   };
   let fault: BackupError | undefined;
-  const read = (file: string): ReadonlyMap<string, Settings> => {
+  const read = (file: string): ReadonlyMap<string, AwsConfigSection> => {
     try {
       return readSections(file);
     } catch (error) {
@@ -75,20 +75,20 @@ function pathOf(path: string): string {
   return path.startsWith('~/') ? join(homedir(), path.slice(2)) : path;
 }
 
-function readSections(file: string): ReadonlyMap<string, Settings> {
+function readSections(file: string): ReadonlyMap<string, AwsConfigSection> {
   let text: string;
   try {
-    text = decodeText(readFileSync(file));
+    text = decodeTextWithBom(readFileSync(file));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return new Map();
     throw new BackupError(`${file} cannot be read: ${message}`, undefined, { cause: error });
   }
-  return parseSections(text, file);
+  return parseAwsConfigSections(text, file);
 }
 
 /** @throws BackupError for an invalid line, since AWS's programs refuse such a file too */
-export function parseSections(text: string, file: string): ReadonlyMap<string, Settings> {
+export function parseAwsConfigSections(text: string, file: string): ReadonlyMap<string, AwsConfigSection> {
   const sections = new Map<string, Map<string, string>>();
   let section: Map<string, string> | undefined;
   /** The last setting that can have nested settings. */
@@ -104,7 +104,7 @@ export function parseSections(text: string, file: string): ReadonlyMap<string, S
     const isBelow = above.name !== '' && indent > above.indent;
     const heading = isBelow ? undefined : /^\s*\[(.+)\]$/.exec(content)?.[1];
     if (heading !== undefined) {
-      const name = headingOf(heading);
+      const name = normalizeHeading(heading);
       section = sections.get(name) ?? new Map();
       sections.set(name, section);
       above = { name: '', indent: 0, isOpen: false };
@@ -126,7 +126,7 @@ export function parseSections(text: string, file: string): ReadonlyMap<string, S
 }
 
 /** Removes the quotes of `profile "a b"`, and extra spaces as in `profile   a`. */
-function headingOf(text: string): string {
+function normalizeHeading(text: string): string {
   const [, kind = '', name = ''] = /^\s*(profile|services|sso-session)\s+(.*?)\s*$/.exec(text) ?? [];
   return kind === '' ? text.trim() : `${kind} ${name.replace(/^(["'])(.*)\1$/, '$2')}`;
 }

@@ -4,9 +4,9 @@
  */
 import { BlockList, isIP } from 'node:net';
 import { rootCertificates } from 'node:tls';
-import { systemAuthorities } from '../../wire/system-authorities.ts';
+import { loadSystemCAs } from '../../wire/system-authorities.ts';
 import { BackupError } from './backup-error.ts';
-import type { Env } from './s3-profile.ts';
+import type { AwsEnvironment } from './s3-profile.ts';
 
 /**
  * Returns the trusted CA certificates. As in AWS's programs, a bundle (`AWS_CA_BUNDLE`,
@@ -15,12 +15,12 @@ import type { Env } from './s3-profile.ts';
  *
  * @throws BackupError
  */
-export function authorities(bundle: string, env: Env): string {
-  const inFile = (file = ''): string => (file === '' ? '' : (systemAuthorities({ SSL_CERT_FILE: file }) ?? ''));
+export function loadTrustedCaCertificates(bundle: string, env: AwsEnvironment): string {
+  const inFile = (file = ''): string => (file === '' ? '' : (loadSystemCAs({ SSL_CERT_FILE: file }) ?? ''));
   const isNamed = Boolean(env['SSL_CERT_FILE'] || env['SSL_CERT_DIR']);
   const usual = bundle === '' ? rootCertificates : [inFile(bundle)];
   if (usual[0] === '') throw new BackupError(`there are no certificates in ${bundle}`, 'AWS_CA_BUNDLE or ca_bundle names it');
-  const machine = bundle === '' || isNamed ? systemAuthorities(env) : undefined;
+  const machine = bundle === '' || isNamed ? loadSystemCAs(env) : undefined;
   return [...usual, machine ?? '', inFile(env['NODE_EXTRA_CA_CERTS'])].join('\n');
 }
 
@@ -28,10 +28,10 @@ export function authorities(bundle: string, env: Env): string {
  * Returns the proxy for a URL; undefined if there is none. As in most programs, variables in lower
  * case come first. @throws BackupError
  */
-export function proxyFor(url: URL, env: Env): URL | undefined {
+export function httpProxyForUrl(url: URL, env: AwsEnvironment): URL | undefined {
   const name = url.protocol === 'https:' ? 'https_proxy' : 'http_proxy';
   const value = env[name] || env[name.toUpperCase()] || '';
-  if (value === '' || isDirect(url, env['no_proxy'] || env['NO_PROXY'] || '')) return undefined;
+  if (value === '' || bypassesProxy(url, env['no_proxy'] || env['NO_PROXY'] || '')) return undefined;
   const text = value.includes('://') ? value : `http://${value}`;
   if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol))
     throw new BackupError(`${name} is no URL of an HTTP proxy`, 'such as http://proxy.example.com:3128');
@@ -43,7 +43,7 @@ export function proxyFor(url: URL, env: Env): URL | undefined {
  * programs, and for hosts in `list`: `*`, a domain with its subdomains, an IP address, or a network
  * such as 10.0.0.0/8. Except for networks, each may have a port.
  */
-function isDirect(url: URL, list: string): boolean {
+function bypassesProxy(url: URL, list: string): boolean {
   const host = url.hostname.replace(/^\[|\]$/g, '').toLowerCase();
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');
   const family = isIP(host) === 6 ? 'ipv6' : 'ipv4';

@@ -3,21 +3,21 @@
  * environment variables and files as other S3 programs.
  */
 import { BackupError } from './backup-error.ts';
-import type { LoadCredentials } from './s3-credential-cache.ts';
-import { fetchCredentials } from './s3-credential-providers.ts';
+import type { S3CredentialLoader } from './s3-credential-cache.ts';
+import { fetchS3Credentials } from './s3-credential-providers.ts';
 import { chooseCredentialSource } from './s3-credentials.ts';
-import type { HttpRoute } from './s3-http.ts';
-import { type Env, type Profile, readProfile } from './s3-profile.ts';
-import { authorities, proxyFor } from './s3-route.ts';
+import type { S3HttpRoute } from './s3-http.ts';
+import { type AwsEnvironment, type AwsProfile, readAwsProfile } from './s3-profile.ts';
+import { loadTrustedCaCertificates, httpProxyForUrl } from './s3-route.ts';
 
-export interface S3Settings extends HttpRoute {
+export interface S3Settings extends S3HttpRoute {
   /** URL of the bucket, without a slash at its end. */
   readonly bucketUrl: string;
   /** Common beginning of all object names: empty, or with a slash at the end. */
   readonly prefix: string;
   readonly region: string;
   /** Reads the files again and asks the issuer, each time. */
-  readonly loadCredentials: LoadCredentials;
+  readonly loadCredentials: S3CredentialLoader;
 }
 
 /**
@@ -33,7 +33,7 @@ const hostName = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
  * decide
  * @throws BackupError
  */
-export function s3Settings(place: string, endpoint: string, env: Env): S3Settings {
+export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvironment): S3Settings {
   const m = /^s3:\/\/([^/]+)(?:\/(.*))?$/s.exec(place);
   const bucket = m?.[1] ?? '';
   if (!bucketName.test(bucket)) throw new BackupError(`${place} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
@@ -43,13 +43,13 @@ export function s3Settings(place: string, endpoint: string, env: Env): S3Setting
       `${place} has "." or ".." as a part`,
       'a bucket has no folders that they could stand for: write the prefix itself',
     );
-  const profile = readProfile(env);
+  const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
   const service = endpoint || configuredEndpoint('s3', env, profile);
-  const bucketUrl = service === '' ? urlAtAmazon(bucket, region, env, profile) : urlAt(service, bucket, profile);
-  const routeTo = (url: URL): HttpRoute => ({
-    ca: url.protocol === 'https:' ? authorities(env['AWS_CA_BUNDLE'] || profile.settings.get('ca_bundle') || '', env) : undefined,
-    proxy: proxyFor(url, env),
+  const bucketUrl = service === '' ? urlAtAmazon(bucket, region, env, profile) : bucketUrlAtEndpoint(service, bucket, profile);
+  const routeTo = (url: URL): S3HttpRoute => ({
+    ca: url.protocol === 'https:' ? loadTrustedCaCertificates(env['AWS_CA_BUNDLE'] || profile.settings.get('ca_bundle') || '', env) : undefined,
+    proxy: httpProxyForUrl(url, env),
   });
   const stsUrl = (): URL => {
     const configured = configuredEndpoint('sts', env, profile);
@@ -58,7 +58,7 @@ export function s3Settings(place: string, endpoint: string, env: Env): S3Setting
   // Wrong settings fail here, before any request.
   if (chooseCredentialSource(env, profile).kind === 'web-identity') stsUrl();
   return {
-    loadCredentials: async (stop) => fetchCredentials(chooseCredentialSource(env, readProfile(env)), { stsUrl, routeTo }, stop),
+    loadCredentials: async (stop) => fetchS3Credentials(chooseCredentialSource(env, readAwsProfile(env)), { stsUrl, routeTo }, stop),
     bucketUrl,
     prefix: path === '' ? '' : `${path}/`,
     region,
@@ -67,7 +67,7 @@ export function s3Settings(place: string, endpoint: string, env: Env): S3Setting
 }
 
 /** Source: AWS SDKs reference guide, "Service-specific endpoints", which also defines the order. */
-function configuredEndpoint(service: 's3' | 'sts', env: Env, { settings, services, found, fault, name, files }: Profile): string {
+function configuredEndpoint(service: 's3' | 'sts', env: AwsEnvironment, { settings, services, found, fault, name, files }: AwsProfile): string {
   const isOn = (text: string | undefined): boolean => text?.toLowerCase() === 'true';
   if (isOn(env['AWS_IGNORE_CONFIGURED_ENDPOINT_URLS'] || settings.get('ignore_configured_endpoint_urls'))) return '';
   const named = env[`AWS_ENDPOINT_URL_${service.toUpperCase()}`] || env['AWS_ENDPOINT_URL'];
@@ -80,7 +80,7 @@ function configuredEndpoint(service: 's3' | 'sts', env: Env, { settings, service
   return services.get(`${service}.endpoint_url`) || settings.get('endpoint_url') || '';
 }
 
-const addressing = (bucket: string, profile: Profile): string =>
+const addressingStyle = (bucket: string, profile: AwsProfile): string =>
   hostName.test(bucket) ? (profile.settings.get('s3.addressing_style') ?? 'auto').toLowerCase() : 'path';
 
 function parseEndpoint(service: string, endpoint: string): URL {
@@ -93,10 +93,10 @@ function parseEndpoint(service: string, endpoint: string): URL {
   return url;
 }
 
-function urlAt(endpoint: string, bucket: string, profile: Profile): string {
+function bucketUrlAtEndpoint(endpoint: string, bucket: string, profile: AwsProfile): string {
   const url = parseEndpoint('S3', endpoint);
   const path = url.pathname.replace(/\/+$/, '');
-  if (addressing(bucket, profile) === 'virtual') return `${url.protocol}//${bucket}.${url.host}${path}`;
+  if (addressingStyle(bucket, profile) === 'virtual') return `${url.protocol}//${bucket}.${url.host}${path}`;
   return `${url.origin}${path}/${bucket}`;
 }
 
@@ -115,11 +115,11 @@ function amazonDomain(region: string): string | undefined {
   return domains.findLast(([begin]) => region.startsWith(begin))?.[1];
 }
 
-function urlAtAmazon(bucket: string, region: string, env: Env, profile: Profile): string {
+function urlAtAmazon(bucket: string, region: string, env: AwsEnvironment, profile: AwsProfile): string {
   const chosen = (name: string): boolean => (env[`AWS_${name.toUpperCase()}`] || profile.settings.get(name) || '').toLowerCase() === 'true';
   const service = `s3${chosen('use_fips_endpoint') ? '-fips' : ''}${chosen('use_dualstack_endpoint') ? '.dualstack' : ''}`;
   const host = `${service}.${region}.${amazonDomain(region)}`;
   // Amazon's wildcard certificates cover a single label before the host, so bucket names with dots
   // go into the path.
-  return bucket.includes('.') || addressing(bucket, profile) === 'path' ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
+  return bucket.includes('.') || addressingStyle(bucket, profile) === 'path' ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
 }

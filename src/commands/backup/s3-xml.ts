@@ -4,23 +4,23 @@
  */
 
 /** Returns the inner XML of all elements with this name. */
-export function elements(xml: string, name: string): string[] {
+export function findXmlElements(xml: string, name: string): string[] {
   return [...xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, 'gs'))].map((m) => m[1] as string);
 }
 
 /** Returns the text of the first element with this name; empty if there is none. */
-export function textOf(xml: string, name: string): string {
-  return unescaped(elements(xml, name)[0] ?? '');
+export function xmlElementText(xml: string, name: string): string {
+  return unescapeXml(findXmlElements(xml, name)[0] ?? '');
 }
 
 /** Name of the root element; empty if the text is not XML. */
-export function rootOf(xml: string): string {
+export function xmlRootName(xml: string): string {
   return /^\uFEFF?(?:\s|<\?.*?\?>|<!--.*?-->)*<([\w-]+)[\s/>]/s.exec(xml)?.[1] ?? '';
 }
 
 const entities: Readonly<Partial<Record<string, string>>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
-function unescaped(xml: string): string {
+function unescapeXml(xml: string): string {
   return xml.replace(/&(?:#(\d+)|#x([0-9a-f]+)|(\w+));/gi, (all: string, decimal?: string, hex?: string, name = '') => {
     if (decimal === undefined && hex === undefined) return entities[name] ?? all;
     const code = decimal === undefined ? parseInt(hex ?? '', 16) : parseInt(decimal, 10);
@@ -28,6 +28,6 @@ function unescaped(xml: string): string {
   });
 }
 
-export function escaped(text: string): string {
+export function escapeXml(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('"', '&quot;');
 }

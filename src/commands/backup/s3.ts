@@ -8,34 +8,34 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
 import { BackupError } from './backup-error.ts';
-import { namesBegin } from './catalogue.ts';
-import { partEnd, smallBytesMax, type Place, type PlaceProgress, type Stage, type Stored } from './place.ts';
-import { headerOf, S3Client, type S3Time } from './s3-client.ts';
+import { backupFilePrefix } from './catalogue.ts';
+import { partialFileSuffix, smallFileBytesMax, type BackupStorage, type StorageTransferProgress, type StagedFile, type StorageFileInfo } from './place.ts';
+import { getResponseHeader, S3Client, type S3RetryClock } from './s3-client.ts';
 import type { S3Settings } from './s3-settings.ts';
-import { elements, escaped, rootOf, textOf } from './s3-xml.ts';
+import { findXmlElements, escapeXml, xmlRootName, xmlElementText } from './s3-xml.ts';
 
 /** Size of each part in uploads and downloads. A file has at most 10,000 parts. */
-const pieceBytesMin = 16 * 1024 * 1024;
-const piecesMax = 10_000;
-const pieceTimeoutMs = 5 * 60_000;
+const partBytesMin = 16 * 1024 * 1024;
+const partsMax = 10_000;
+const partTimeoutMs = 5 * 60_000;
 /** Each attempt whose answer comes too late leaves an upload behind. */
 const beginTimeoutMs = 30_000;
 
-export interface BucketOptions {
+export interface S3StorageOptions {
   /** Cancels requests to the bucket. */
   readonly stop?: AbortSignal | undefined;
-  readonly progress?: PlaceProgress;
-  readonly time?: S3Time;
+  readonly progress?: StorageTransferProgress;
+  readonly time?: S3RetryClock;
 }
 
-export class Bucket implements Place {
+export class S3Storage implements BackupStorage {
   readonly name: string;
   readonly #prefix: string;
   readonly #client: S3Client;
   readonly #disk: Disk;
-  readonly #progress: PlaceProgress | undefined;
+  readonly #progress: StorageTransferProgress | undefined;
 
-  constructor(name: string, settings: S3Settings, disk: Disk, options: BucketOptions = {}) {
+  constructor(name: string, settings: S3Settings, disk: Disk, options: S3StorageOptions = {}) {
     this.name = name;
     this.#prefix = settings.prefix;
     this.#client = new S3Client(name, settings, options.stop, options.time);
@@ -43,15 +43,15 @@ export class Bucket implements Place {
     this.#progress = options.progress;
   }
 
-  async list(): Promise<Stored[]> {
-    const found: Stored[] = [];
-    for await (const page of this.#pages({ 'list-type': '2' }, namesBegin, { 'continuation-token': 'NextContinuationToken' }))
-      for (const one of elements(page, 'Contents')) {
+  async list(): Promise<StorageFileInfo[]> {
+    const found: StorageFileInfo[] = [];
+    for await (const page of this.#pages({ 'list-type': '2' }, backupFilePrefix, { 'continuation-token': 'NextContinuationToken' }))
+      for (const one of findXmlElements(page, 'Contents')) {
         const name = this.#nameOf(page, one);
         if (name !== undefined)
-          found.push({ name, bytes: Number(textOf(one, 'Size')), changedMs: this.#timeOf(textOf(one, 'LastModified')) });
+          found.push({ name, bytes: Number(xmlElementText(one, 'Size')), changedMs: this.#parseTime(xmlElementText(one, 'LastModified')) });
       }
-    const uploads = (await this.#uploads(namesBegin)).map(({ name, begunMs }) => ({ name: name + partEnd, bytes: 0, changedMs: begunMs }));
+    const uploads = (await this.#uploads(backupFilePrefix)).map(({ name, begunMs }) => ({ name: name + partialFileSuffix, bytes: 0, changedMs: begunMs }));
     return [...found, ...uploads];
   }
 
@@ -71,12 +71,12 @@ export class Bucket implements Place {
       const { status, body } = await this.#client.ask('GET', '', statuses, { query: asked });
       const text = body.toString('utf8');
       if (status !== 200) return;
-      if (rootOf(text) !== kind)
+      if (xmlRootName(text) !== kind)
         throw new BackupError(`what answers for ${this.name} does not speak S3`, 'check the endpoint: a console often has another port');
       yield text;
-      if (textOf(text, 'IsTruncated') !== 'true') return;
+      if (xmlElementText(text, 'IsTruncated') !== 'true') return;
       const markerOf = (from: string): string =>
-        from === 'NextKeyMarker' ? this.#wholeName(text, textOf(text, from)) : textOf(text, from);
+        from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
       const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, markerOf(from)]));
       if (Object.values(following)[0] === '') throw new BackupError(`the service of ${this.name} does not say how its list goes on`);
       from = following;
@@ -89,7 +89,7 @@ export class Bucket implements Place {
    * the prefix.
    */
   #nameOf(page: string, xml: string): string | undefined {
-    const name = this.#wholeName(page, textOf(xml, 'Key'));
+    const name = this.#decodeListedKey(page, xmlElementText(xml, 'Key'));
     return this.#isOurs(name) ? name.slice(this.#prefix.length) : undefined;
   }
 
@@ -97,17 +97,17 @@ export class Bucket implements Place {
    * Not all services encode the names in a listing when asked to, and some encode them without
    * saying so.
    */
-  #wholeName(page: string, given: string): string {
-    const names = textOf(page, 'EncodingType') === 'url' ? [decoded(given), given] : [given, decoded(given)];
+  #decodeListedKey(page: string, given: string): string {
+    const names = xmlElementText(page, 'EncodingType') === 'url' ? [decodeListedName(given), given] : [given, decodeListedName(given)];
     return names.find((name) => this.#isOurs(name)) ?? given;
   }
 
   #isOurs(name: string): boolean {
-    return name.startsWith(this.#prefix + namesBegin);
+    return name.startsWith(this.#prefix + backupFilePrefix);
   }
 
   /** These times decide whether a run is considered dead, so never invent one. */
-  #timeOf(text: string): number {
+  #parseTime(text: string): number {
     const ms = Date.parse(text);
     if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not say when a file was written`);
     return ms;
@@ -118,29 +118,29 @@ export class Bucket implements Place {
     const next = { 'key-marker': 'NextKeyMarker', 'upload-id-marker': 'NextUploadIdMarker' };
     const found = [];
     for await (const page of this.#pages({ uploads: '' }, begin, next))
-      for (const one of elements(page, 'Upload')) {
+      for (const one of findXmlElements(page, 'Upload')) {
         const name = this.#nameOf(page, one);
-        if (name !== undefined) found.push({ name, id: textOf(one, 'UploadId'), begunMs: this.#timeOf(textOf(one, 'Initiated')) });
+        if (name !== undefined) found.push({ name, id: xmlElementText(one, 'UploadId'), begunMs: this.#parseTime(xmlElementText(one, 'Initiated')) });
       }
     return found;
   }
 
-  async stat(name: string): Promise<Stored | undefined> {
+  async stat(name: string): Promise<StorageFileInfo | undefined> {
     const { status, headers } = await this.#client.ask('HEAD', name, [200, 404]);
     if (status === 404) return undefined;
-    const [bytes, written] = [headerOf(headers, 'content-length'), headerOf(headers, 'last-modified')];
+    const [bytes, written] = [getResponseHeader(headers, 'content-length'), getResponseHeader(headers, 'last-modified')];
     // Some proxies remove these headers from answers without a body. Then list the file instead.
     if (bytes === '' || written === '') return (await this.list()).find((one) => one.name === name);
-    return { name, bytes: Number(bytes), changedMs: this.#timeOf(written) };
+    return { name, bytes: Number(bytes), changedMs: this.#parseTime(written) };
   }
 
   async read(name: string): Promise<Uint8Array | undefined> {
-    const headers = { range: `bytes=0-${smallBytesMax}` };
+    const headers = { range: `bytes=0-${smallFileBytesMax}` };
     const { status, body } = await this.#client.ask('GET', name, [200, 206, 404, 416], { headers });
     if (status === 404) return undefined;
     // Status 416: an empty file has no first byte.
     if (status === 416) return new Uint8Array();
-    if (body.length > smallBytesMax) throw new BackupError(`${name} is too large for an entry of the catalogue`);
+    if (body.length > smallFileBytesMax) throw new BackupError(`${name} is too large for an entry of the catalogue`);
     return body;
   }
 
@@ -149,29 +149,29 @@ export class Bucket implements Place {
   }
 
   async remove(name: string): Promise<void> {
-    if (!name.endsWith(partEnd)) {
+    if (!name.endsWith(partialFileSuffix)) {
       await this.#client.ask('DELETE', name, [200, 204, 404]);
       return;
     }
-    const whole = name.slice(0, -partEnd.length);
-    for (const { name: of, id } of await this.#uploads(whole)) if (of === whole) await this.#giveUp(whole, id);
+    const whole = name.slice(0, -partialFileSuffix.length);
+    for (const { name: of, id } of await this.#uploads(whole)) if (of === whole) await this.#abortUpload(whole, id);
   }
 
-  async #giveUp(name: string, uploadId: string): Promise<void> {
+  async #abortUpload(name: string, uploadId: string): Promise<void> {
     await this.#client.ask('DELETE', name, [200, 204, 404], { query: { uploadId } });
   }
 
-  async stage(name: string): Promise<Stage> {
-    const file = this.#scratch(name);
+  async stage(name: string): Promise<StagedFile> {
+    const file = this.#createTempFile(name);
     let uploadId: string | undefined;
     return {
       file,
       keep: async () => {
         const bytes = file.size();
-        if (bytes <= pieceBytesMin) await this.#client.ask('PUT', name, [200], { body: piece(file, 0, bytes), timeoutMs: pieceTimeoutMs });
+        if (bytes <= partBytesMin) await this.#client.ask('PUT', name, [200], { body: readPart(file, 0, bytes), timeoutMs: partTimeoutMs });
         else {
           const begun = await this.#client.ask('POST', name, [200], { query: { uploads: '' }, timeoutMs: beginTimeoutMs });
-          uploadId = textOf(begun.body.toString('utf8'), 'UploadId');
+          uploadId = xmlElementText(begun.body.toString('utf8'), 'UploadId');
           await this.#upload(name, uploadId, file, bytes);
           uploadId = undefined;
         }
@@ -180,7 +180,7 @@ export class Bucket implements Place {
       abandon: async () => {
         file.close();
         try {
-          if (uploadId !== undefined) await this.#giveUp(name, uploadId);
+          if (uploadId !== undefined) await this.#abortUpload(name, uploadId);
         } finally {
           // The upload may have succeeded although its answer was lost.
           await this.remove(name);
@@ -190,19 +190,19 @@ export class Bucket implements Place {
   }
 
   async #upload(name: string, uploadId: string, file: DiskFile, bytes: number): Promise<void> {
-    const pieceBytes = Math.max(pieceBytesMin, Math.ceil(bytes / piecesMax));
+    const pieceBytes = Math.max(partBytesMin, Math.ceil(bytes / partsMax));
     let parts = '';
     for (let n = 1, at = 0; at < bytes; n++, at += pieceBytes) {
       const query = { partNumber: String(n), uploadId };
-      const body = piece(file, at, pieceBytes);
-      const { headers } = await this.#client.ask('PUT', name, [200], { query, body, timeoutMs: pieceTimeoutMs });
+      const body = readPart(file, at, pieceBytes);
+      const { headers } = await this.#client.ask('PUT', name, [200], { query, body, timeoutMs: partTimeoutMs });
       this.#progress?.('upload', Math.min(bytes, at + pieceBytes), bytes);
       // Some proxies remove the ETag header. Without encryption by the service, the tag is the MD5.
-      const tag = headerOf(headers, 'etag') || `"${createHash('md5').update(body).digest('hex')}"`;
-      parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escaped(tag)}</ETag></Part>`;
+      const tag = getResponseHeader(headers, 'etag') || `"${createHash('md5').update(body).digest('hex')}"`;
+      parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`;
     }
     const body = Buffer.from(`<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`, 'utf8');
-    const done = await this.#client.ask('POST', name, [200, 404], { query: { uploadId }, body, timeoutMs: pieceTimeoutMs });
+    const done = await this.#client.ask('POST', name, [200, 404], { query: { uploadId }, body, timeoutMs: partTimeoutMs });
     // If the answer to the first request was lost, the repeated request finds no upload, but the
     // file exists.
     if (done.status !== 200 && (await this.stat(name))?.bytes !== bytes) throw this.#client.refused(name, done);
@@ -211,12 +211,12 @@ export class Bucket implements Place {
   async open(name: string): Promise<DiskFile> {
     const bytes = (await this.stat(name))?.bytes;
     if (bytes === undefined) throw new BackupError(`${name} is not in ${this.name} any more`);
-    const file = this.#scratch(name);
+    const file = this.#createTempFile(name);
     try {
-      for (let at = 0; at < bytes; at += pieceBytesMin) {
-        const end = Math.min(bytes, at + pieceBytesMin);
+      for (let at = 0; at < bytes; at += partBytesMin) {
+        const end = Math.min(bytes, at + partBytesMin);
         const headers = { range: `bytes=${at}-${end - 1}` };
-        const { body } = await this.#client.ask('GET', name, [200, 206], { headers, timeoutMs: pieceTimeoutMs });
+        const { body } = await this.#client.ask('GET', name, [200, 206], { headers, timeoutMs: partTimeoutMs });
         if (body.length !== end - at) throw new BackupError(`${this.name} gave ${body.length} bytes of ${name} instead of ${end - at}`);
         file.write(body, at);
         this.#progress?.('download', end, bytes);
@@ -229,7 +229,7 @@ export class Bucket implements Place {
   }
 
   /** Creates a temporary file that disappears when the process ends. */
-  #scratch(name: string): DiskFile {
+  #createTempFile(name: string): DiskFile {
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-backup-'));
     try {
       return this.#disk.open(join(dir, name), { write: true, create: true, exclusive: true });
@@ -239,14 +239,14 @@ export class Bucket implements Place {
   }
 }
 
-function piece(file: DiskFile, at: number, bytesMax: number): Uint8Array {
+function readPart(file: DiskFile, at: number, bytesMax: number): Uint8Array {
   const bytes = Buffer.alloc(Math.min(bytesMax, file.size() - at));
   file.read(bytes, at);
   return bytes;
 }
 
 /** Decodes a name from a listing. */
-function decoded(name: string): string {
+function decodeListedName(name: string): string {
   try {
     return decodeURIComponent(name.replaceAll('+', ' '));
   } catch {

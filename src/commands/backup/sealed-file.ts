@@ -17,8 +17,8 @@
 import { hkdfSync, randomBytes } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
 import { BackupError } from './backup-error.ts';
-import { type ChunkCipher, ChunkedFile, ChunkWriter } from './chunked-file.ts';
-import type { Encryption, Seal } from './encryption.ts';
+import { type ChunkCipher, DecryptingChunkedFile, EncryptingChunkWriter } from './chunked-file.ts';
+import type { BackupEncryption, BackupEncryptor } from './encryption.ts';
 
 const magic = Buffer.from('tsetcdBK', 'latin1');
 const formatVersion = 1;
@@ -32,7 +32,7 @@ const saltBytes = 32;
 const keyBytesMin = 32;
 const keyBytesMax = 4096;
 
-export class BackupKey implements Encryption {
+export class BackupSecretKey implements BackupEncryption {
   readonly #secret: Uint8Array;
   /** Identifies the key without revealing anything about it. */
   readonly id: string;
@@ -51,12 +51,12 @@ export class BackupKey implements Encryption {
     this.id = this.#derive(Buffer.alloc(0), 'tsetcd backup key id', saltAt - keyIdAt).toString('hex');
   }
 
-  async begin(): Promise<Seal> {
-    return { note: { keyId: this.id }, writer: (out) => new Sealer(this, out), reader: (file) => this.open(file) };
+  async begin(): Promise<BackupEncryptor> {
+    return { note: { keyId: this.id }, writer: (out) => new SecretKeyEncryptingWriter(this, out), reader: (file) => this.open(file) };
   }
 
-  open(file: DiskFile): SealedFile {
-    return new SealedFile(file, this);
+  open(file: DiskFile): SecretKeyDecryptingFile {
+    return new SecretKeyDecryptingFile(file, this);
   }
 
   fileKey(salt: Uint8Array): Buffer {
@@ -68,7 +68,7 @@ export class BackupKey implements Encryption {
   }
 }
 
-function cipherOf(key: BackupKey, header: Buffer): ChunkCipher {
+function createChunkCipher(key: BackupSecretKey, header: Buffer): ChunkCipher {
   return { algorithm: 'aes-256-gcm', key: key.fileKey(header.subarray(saltAt)), header, nonce };
 }
 
@@ -80,20 +80,20 @@ function nonce(chunk: number, last: boolean): Buffer {
 }
 
 /** Encrypts data that arrives in parts of any size. */
-export class Sealer extends ChunkWriter {
-  constructor(key: BackupKey, out: (bytes: Uint8Array) => void) {
+export class SecretKeyEncryptingWriter extends EncryptingChunkWriter {
+  constructor(key: BackupSecretKey, out: (bytes: Uint8Array) => void) {
     const header = Buffer.alloc(headerBytes);
     magic.copy(header);
     header[8] = formatVersion;
     header[9] = chunkPower;
     header.write(key.id, keyIdAt, 'hex');
     randomBytes(saltBytes).copy(header, saltAt);
-    super(cipherOf(key, header), 2 ** chunkPower, out);
+    super(createChunkCipher(key, header), 2 ** chunkPower, out);
     out(Buffer.from(header));
   }
 }
 
-function headerOf(file: DiskFile): Buffer | undefined {
+function readHeader(file: DiskFile): Buffer | undefined {
   const header = Buffer.alloc(headerBytes);
   return file.read(header, 0) < headerBytes || !header.subarray(0, magic.length).equals(magic) ? undefined : header;
 }
@@ -102,21 +102,21 @@ function headerOf(file: DiskFile): Buffer | undefined {
  * Returns the id of the key that encrypted the file; undefined if the file is not encrypted this
  * way.
  */
-export function sealedWith(file: DiskFile): string | undefined {
-  return headerOf(file)?.toString('hex', keyIdAt, saltAt);
+export function readSecretKeyId(file: DiskFile): string | undefined {
+  return readHeader(file)?.toString('hex', keyIdAt, saltAt);
 }
 
 /** The decrypted content of an encrypted file, read-only. */
-export class SealedFile extends ChunkedFile {
+export class SecretKeyDecryptingFile extends DecryptingChunkedFile {
   /** @throws BackupError if the key is wrong, or if the file was truncated */
-  constructor(file: DiskFile, key: BackupKey) {
-    const header = headerOf(file);
+  constructor(file: DiskFile, key: BackupSecretKey) {
+    const header = readHeader(file);
     if (header === undefined) throw new BackupError(`${file.path} is not an encrypted backup`);
     const id = header.toString('hex', keyIdAt, saltAt);
     if (id !== key.id) throw new BackupError(`${file.path} was encrypted with the key ${id}, and this one is ${key.id}`);
     const power = header[9] as number;
     if (header[8] !== formatVersion || power < 12 || power > 24)
       throw new BackupError(`${file.path} has a format that this version does not know`, 'use a newer tsetcd');
-    super(file, { from: headerBytes, chunkBytes: 2 ** power, cipher: cipherOf(key, header) });
+    super(file, { from: headerBytes, chunkBytes: 2 ** power, cipher: createChunkCipher(key, header) });
   }
 }

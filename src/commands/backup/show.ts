@@ -1,22 +1,22 @@
 import { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Lease } from '../../api/gen/leasepb.ts';
 import { compareBytes, hasPrefix } from '../../base/bytes.ts';
-import { endObject, headObject, pairObject } from '../../client/export-records.ts';
+import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../client/export-records.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs } from '../process/exit.ts';
-import { stdout } from '../process/output.ts';
-import { toBytes } from '../text/quote.ts';
-import { byName } from '../util/snapshot.ts';
+import { badArgsError } from '../process/exit.ts';
+import { writeStdout } from '../process/output.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
-import { from, whichFlags, withPlace } from './open-place.ts';
-import { withSelected } from './restore.ts';
+import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-place.ts';
+import { withVerifiedRestorePoint } from './restore.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };
 
 /** The key-value pairs with a prefix at the store's last revision, sorted by key. */
-function pairsIn(content: StoreContent, prefix: Uint8Array): KeyValue[] {
+function readKeyValues(content: StoreContent, prefix: Uint8Array): KeyValue[] {
   const pairs = new Map<string, KeyValue>();
   const rows = content.rows();
   for (let row = rows.next(); row !== undefined; row = rows.next()) {
@@ -30,7 +30,7 @@ function pairsIn(content: StoreContent, prefix: Uint8Array): KeyValue[] {
   return [...pairs.values()].sort((a, b) => compareBytes(a.key, b.key));
 }
 
-export const show: CommandSpec = {
+export const backupShowCommand: CommandSpec = {
   name: 'show',
   args: '[prefix]',
   summary: 'Show the keys in a backup',
@@ -42,27 +42,27 @@ export const show: CommandSpec = {
     { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'what lay below config/ ten minutes ago' },
     { command: 'backup show config/ --from=/mnt/backups --at=10m -w json | tsetcd apply -f -', about: 'and bring it back' },
   ],
-  flags: byName([...whichFlags, ...decryptFlags, ...from, ...outputFlags]),
+  flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, ...outputFlags]),
   required: ['from'],
   complete: ['keys'],
   run: (inv) =>
-    withPlace(inv, 'from', async (all) => {
-      if (inv.args.length > 1) throw badArgs('backup show takes at most one prefix');
+    withStorage(inv, 'from', async (all) => {
+      if (inv.args.length > 1) throw badArgsError('backup show takes at most one prefix');
       const { format, options } = await inv.printer();
-      const prefix = toBytes(inv.args[0] ?? '');
-      await withSelected(inv, all, async ({ content, revision }) => {
+      const prefix = argumentToBytes(inv.args[0] ?? '');
+      await withVerifiedRestorePoint(inv, all, async ({ content, revision }) => {
         const { namespace } = inv;
-        const pairs = pairsIn(content, Buffer.concat([namespace, prefix]))
+        const pairs = readKeyValues(content, Buffer.concat([namespace, prefix]))
           .map((kv) => ({ ...kv, key: kv.key.subarray(namespace.length) }))
           .filter(({ key }) => key.length > 0);
-        const times = new Map(pairs.some((kv) => kv.lease !== 0n) ? leasesIn(content) : []);
+        const times = new Map(pairs.some((kv) => kv.lease !== 0n) ? readLeaseTtls(content) : []);
         all.quiet();
         if ((format !== 'json' && format !== 'jsonl') || options.decode !== undefined)
           inv.print('get', { header: { ...noHeader, revision }, kvs: pairs, more: false, count: pairs.length });
         else {
-          stdout(`${JSON.stringify(headObject(prefix, revision))}\n`);
-          for (const kv of pairs) stdout(`${JSON.stringify(pairObject(kv, times.get(kv.lease) ?? 0))}\n`);
-          stdout(`${JSON.stringify(endObject)}\n`);
+          writeStdout(`${JSON.stringify(exportHeaderRecord(prefix, revision))}\n`);
+          for (const kv of pairs) writeStdout(`${JSON.stringify(exportKeyValueRecord(kv, times.get(kv.lease) ?? 0))}\n`);
+          writeStdout(`${JSON.stringify(exportEndRecord)}\n`);
         }
       });
       return 0;
@@ -70,7 +70,7 @@ export const show: CommandSpec = {
 };
 
 /** Ids and TTLs of all leases. */
-function* leasesIn(content: StoreContent): Generator<[bigint, number], void> {
+function* readLeaseTtls(content: StoreContent): Generator<[bigint, number], void> {
   for (const [, value] of content.walk('lease')) {
     const { ID, TTL } = Lease.decode(value);
     yield [ID, TTL];

@@ -3,26 +3,26 @@
  * backup is incomplete and will be removed. Some places do not allow removing files. There, the
  * sign is overwritten at the end to say that the backup is complete.
  */
-import { placeErrorText } from './backup-error.ts';
-import type { Place } from './place.ts';
+import { describeStorageError } from './backup-error.ts';
+import type { BackupStorage } from './place.ts';
 
-const wholeText = 'whole\n';
+const completeText = 'whole\n';
 
 /** @param sign  name of the sign file */
-export async function endSign(place: Place, sign: string): Promise<void> {
+export async function finishRunFile(place: BackupStorage, sign: string): Promise<void> {
   try {
     await place.remove(sign);
   } catch {
-    await place.write(sign, Buffer.from(wholeText, 'latin1'));
+    await place.write(sign, Buffer.from(completeText, 'latin1'));
   }
 }
 
 /** Whether the backup beside a sign is complete. Also true if this cannot be determined. */
-export async function isWhole(place: Place, sign: string): Promise<boolean> {
+export async function isBackupRunComplete(place: BackupStorage, sign: string): Promise<boolean> {
   try {
-    return Buffer.from((await place.read(sign)) ?? []).toString('latin1') === wholeText;
+    return Buffer.from((await place.read(sign)) ?? []).toString('latin1') === completeText;
   } catch (error) {
-    placeErrorText(error);
+    describeStorageError(error);
     return true;
   }
 }

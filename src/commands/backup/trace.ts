@@ -16,12 +16,12 @@ import { AlarmMember, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/leasepb.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { utf8Text } from '../../base/bytes.ts';
-import type { BucketName, Row } from '../../store/backend.ts';
+import type { BucketName, RevisionRow } from '../../store/backend.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
-import { Content } from './content.ts';
-import { leaseOf, markSeconds, type Provable } from './proof.ts';
+import { BackupContainmentChecker } from './content.ts';
+import { markerToLeaseId, markerLeaseTtlSeconds, type ContainmentProofFields } from './proof.ts';
 
-export interface Trace {
+export interface Fingerprint {
   readonly term: number;
   readonly index: number;
   readonly compacted: number;
@@ -32,70 +32,70 @@ export interface Trace {
 }
 
 /** A backup that a later one may continue. */
-export interface Traced extends Provable {
+export interface FingerprintedBackup extends ContainmentProofFields {
   readonly clusterId: string;
   /** Id of the history, shared by all backups that continue one another. */
   readonly history?: string;
   readonly corrupt?: boolean;
   readonly revision: number;
-  readonly trace: Trace;
+  readonly trace: Fingerprint;
 }
 
 /** The position of a store at one moment. */
-export interface Point {
+export interface StorePosition {
   readonly revision: number;
-  readonly trace?: Trace;
+  readonly trace?: Fingerprint;
 }
 
 /** Equal for backups that continue one another. */
-export function historyId({ clusterId, history = '' }: Pick<Traced, 'clusterId' | 'history'>): string {
+export function backupHistoryId({ clusterId, history = '' }: Pick<FingerprintedBackup, 'clusterId' | 'history'>): string {
   return `${clusterId} ${history}`;
 }
 
-export function isTrace(o: unknown): o is Trace {
-  const { term, index, compacted, tail, content = '' } = Object(o) as Partial<Record<keyof Trace, unknown>>;
+export function isFingerprint(o: unknown): o is Fingerprint {
+  const { term, index, compacted, tail, content = '' } = Object(o) as Partial<Record<keyof Fingerprint, unknown>>;
   return [term, index, compacted].every(Number.isSafeInteger) && typeof tail === 'string' && typeof content === 'string';
 }
 
 /** The revision at which the trace was taken: that of the newest row, or of a later compaction. */
-export const revisionIn = ({ tail, compacted }: Trace): number => Math.max(1, compacted, parseInt(tail.split(',').at(-1) || '0', 16));
+export const fingerprintRevision = ({ tail, compacted }: Fingerprint): number => Math.max(1, compacted, parseInt(tail.split(',').at(-1) || '0', 16));
 
 /**
  * Whether one store can have been first at one position and later at the other. Besides term and
  * revision, the number of raft entries without a revision only grows; a restore resets it.
  */
-export function inOrder({ trace: a, ...before }: Point, { trace: b, ...after }: Point): boolean {
+export function canPositionPrecede({ trace: a, ...before }: StorePosition, { trace: b, ...after }: StorePosition): boolean {
   if (a === undefined || b === undefined || a.term > b.term || a.compacted > b.compacted || before.revision > after.revision) return false;
   // An empty store is at revision 1.
   return a.index - Math.max(1, before.revision) <= b.index - Math.max(1, after.revision);
 }
 
 /** Creates the trace of a snapshot while it is read, and finds the earlier backups that it contains. */
-export class Tracer {
-  readonly #earlier: readonly Traced[];
-  readonly #content: Content<Traced>;
+export class Fingerprinter {
+  readonly #earlier: readonly FingerprintedBackup[];
+  readonly #content: BackupContainmentChecker<FingerprintedBackup>;
   readonly #position = { term: 0, index: 0, compacted: 0 };
   readonly #members: string[] = [];
   /** Ids of members with a CORRUPT alarm; `0` if no majority had the same data. */
   readonly #corrupt: string[] = [];
-  readonly #marks: ReadonlySet<string>;
-  readonly #marksFound = new Set<string>();
-  #hasMark = false;
+  readonly #markers: ReadonlySet<string>;
+  readonly #foundMarkers = new Set<string>();
+  #hasMarker = false;
   #lastMain = 0;
 
   /** @param earlier  backups with the same cluster id */
-  constructor(earlier: readonly Traced[] = []) {
+  constructor(earlier: readonly FingerprintedBackup[] = []) {
     this.#earlier = earlier;
-    this.#marks = new Set(earlier.flatMap(({ mark }) => mark ?? []));
-    this.#content = new Content(earlier);
+    this.#markers = new Set(earlier.flatMap(({ mark }) => mark ?? []));
+    this.#content = new BackupContainmentChecker(earlier);
   }
 
   /** Adds an entry of one of the small buckets. Must be called before `addRow`. */
   addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     if (bucket === 'lease') {
       const mark = Buffer.from(key).toString('hex');
-      if (this.#marks.has(mark)) this.#marksFound.add(mark);
-      this.#hasMark ||= Lease.decode(value).TTL === markSeconds;
+      if (this.#markers.has(mark)) this.#foundMarkers.add(mark);
+      this.#hasMarker ||= Lease.decode(value).TTL === markerLeaseTtlSeconds;
     }
     if (bucket === 'alarm') {
       const { memberID, alarm } = AlarmMember.decode(key);
@@ -112,29 +112,29 @@ export class Tracer {
       position.compacted = Math.max(position.compacted, parseRevisionKey(value)?.main ?? 0);
   }
 
-  addRow({ main, sub, tombstone, value }: Row): void {
+  addRow({ main, sub, tombstone, value }: RevisionRow): void {
     this.#lastMain = main;
     // A restore with a raised revision adds a row without content.
     if (value.length > 0) this.#content.addRow(main, sub, crc32c(tombstone ? 1 : 0, value));
   }
 
   /** Whether the cluster has been backed up before, to any place. */
-  get hasMark(): boolean {
-    return this.#hasMark;
+  get hasMarkerLease(): boolean {
+    return this.#hasMarker;
   }
 
   /** Marks of earlier backups that are in the snapshot. */
-  get marksFound(): bigint[] {
-    return [...this.#marksFound].map(leaseOf);
+  get foundMarkerLeases(): bigint[] {
+    return [...this.#foundMarkers].map(markerToLeaseId);
   }
 
   /**
    * Earlier backups that the snapshot provably contains; see `proof.ts`. A mark that `run` could
    * not rely on, but failed to revoke, proves nothing.
    */
-  contained(): Traced[] {
+  contained(): FingerprintedBackup[] {
     const byContent = this.#content.contained;
-    return this.#earlier.filter((one) => (one.unmarked !== true && this.#marksFound.has(one.mark ?? '')) || byContent.has(one));
+    return this.#earlier.filter((one) => (one.unmarked !== true && this.#foundMarkers.has(one.mark ?? '')) || byContent.has(one));
   }
 
   /** The CORRUPT alarm names a member, but a snapshot does not say which member it is from. */
@@ -148,7 +148,7 @@ export class Tracer {
   }
 
   /** @param withoutContent  the backup is encrypted, or the snapshot has only a part of the rows */
-  trace(withoutContent: boolean): Trace {
+  trace(withoutContent: boolean): Fingerprint {
     return {
       ...this.#position,
       below: 0,
@@ -162,17 +162,17 @@ export class Tracer {
    * Returns a backup of the history that this one continues; undefined if it begins a new one. A
    * later backup of another, faster machine may already be listed.
    */
-  goesOnFrom(revision = this.revision): Traced | undefined {
+  findPredecessor(revision = this.revision): FingerprintedBackup | undefined {
     const here = { revision, trace: this.trace(true) };
-    const isBefore = (one: Traced): boolean => one.trace.index <= here.trace.index;
-    const continues = (proven: Traced): boolean =>
+    const isBefore = (one: FingerprintedBackup): boolean => one.trace.index <= here.trace.index;
+    const continues = (proven: FingerprintedBackup): boolean =>
       this.#earlier.every((one) => {
-        if (historyId(one) !== historyId(proven)) return true;
-        if (!isBefore(one)) return inOrder(here, one);
+        if (backupHistoryId(one) !== backupHistoryId(proven)) return true;
+        if (!isBefore(one)) return canPositionPrecede(here, one);
         // A mark that is missing after an election shows that the cluster has lost that backup's
         // writes. Within one term nothing is lost: this snapshot was taken just before the grant.
         const isLost = one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
-        return inOrder(one, here) && !isLost;
+        return canPositionPrecede(one, here) && !isLost;
       });
     return this.contained()
       .sort((a, b) => b.trace.index - a.trace.index)

@@ -1,28 +1,28 @@
 import { formatDuration } from '../../base/duration.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { badArgs, ExitCode } from '../process/exit.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { byName } from '../util/snapshot.ts';
-import type { Entry } from './catalogue.ts';
-import type { LastWhole } from './difference/backup-file.ts';
-import { decryptFlags, keyRingOf } from './key-flags.ts';
-import { from, type Opened, whichFlags, withPlace } from './open-place.ts';
-import type { KeyRing } from './key-ring.ts';
+import { badArgsError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { sortFlagsByName } from '../util/snapshot.ts';
+import type { Manifest } from './catalogue.ts';
+import type { FullBackupCache } from './difference/backup-file.ts';
+import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
+import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-place.ts';
+import type { DecryptionKeyRing } from './key-ring.ts';
 
 /** Returns the result for a sound backup. @throws if it is damaged */
-async function check({ backups, offline, tool, place, quiet }: Opened, keys: KeyRing, last: LastWhole, entry: Entry): Promise<string> {
+async function check({ backups, offline, tool, place, quiet }: BackupContext, keys: DecryptionKeyRing, last: FullBackupCache, entry: Manifest): Promise<string> {
   const hidden = keys.lacksKeyFor(entry);
   if (!hidden) keys.check(entry);
-  const file = backups.shownAs(await place.open(entry.name), entry.name);
+  const file = backups.withDisplayPath(await place.open(entry.name), entry.name);
   let backup = file;
   try {
-    const { sha256 } = await backups.digest(file, (bytes) => tool.progress?.({ what: 'verify', bytes, totalBytes: entry.bytes }));
+    const { sha256 } = await backups.hashBackupFile(file, (bytes) => tool.progress?.({ what: 'verify', bytes, totalBytes: entry.bytes }));
     if (sha256 !== entry.sha256) throw new backups.BackupError('its checksum is another one: it was altered or damaged');
     if (hidden) return 'its checksum is right; what is in it needs the key';
-    const tracer = new backups.Tracer();
-    backup = await backups.withWhole(place, await keys.open(file, entry), keys, last);
+    const tracer = new backups.Fingerprinter();
+    backup = await backups.attachFullBackup(place, await keys.open(file, entry), keys, last);
     const { revision } = await last.check({ offline, tool }, backup, tracer);
     if (revision !== entry.revision && tracer.revision !== entry.revision)
       throw new backups.BackupError(`it ends with revision ${tracer.revision} instead of ${entry.revision}`);
@@ -34,26 +34,26 @@ async function check({ backups, offline, tool, place, quiet }: Opened, keys: Key
 }
 
 /** Reads manifests and the state of continuous backups, but no data. */
-async function checkAge(inv: Invocation, { backups, place }: Opened): Promise<boolean> {
-  const { describeFreshness, judgeFreshness } = await import('./freshness.ts');
+async function checkAge(inv: CommandInvocation, { backups, place }: BackupContext): Promise<boolean> {
+  const { describeBackupFreshness, assessBackupFreshness } = await import('./freshness.ts');
   const clusterId = inv.flags.string('cluster-id');
   const files = await place.list();
-  const catalogue = await backups.readCatalogue(place, files);
-  for (const problem of catalogue.problems) stderr(`left out: ${problem}\n`);
+  const catalogue = await backups.readBackupCatalog(place, files);
+  for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
   const entries = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
   if (entries.length === 0) throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${place.name}`);
-  const spans = await backups.spansIn(place, files, entries);
+  const spans = await backups.findRecoveryWindows(place, files, entries);
   const nowMs = Date.now();
-  const state = judgeFreshness(entries, spans, nowMs + backups.clocksDifferMs);
-  const { isOk, text } = describeFreshness(state, { nowMs, ageMsMax: inv.flags.duration('max-age') });
-  stdout(`${text}\n`);
+  const state = assessBackupFreshness(entries, spans, nowMs + backups.clockSkewWarningMs);
+  const { isOk, text } = describeBackupFreshness(state, { nowMs, ageMsMax: inv.flags.duration('max-age') });
+  writeStdout(`${text}\n`);
   return isOk;
 }
 
-async function checkRestore(inv: Invocation, all: Opened): Promise<void> {
-  const { rehearse } = await import('./rehearsal.ts');
-  const { backup, revision, bytes, durationMs } = await rehearse(inv, all);
-  stdout(
+async function checkRestore(inv: CommandInvocation, all: BackupContext): Promise<void> {
+  const { runTestRestore } = await import('./rehearsal.ts');
+  const { backup, revision, bytes, durationMs } = await runTestRestore(inv, all);
+  writeStdout(
     `${backup}: restored, started and written to; revision ${revision}, size ${humanBytes(bytes)}, duration ${formatDuration(durationMs)}\n`,
   );
 }
@@ -64,16 +64,16 @@ const quotaFlag: FlagSpec = {
   usage: 'with --restore: the quota of the member; by default that of the cluster that was backed up',
 };
 
-function checkUsage({ flags, args }: Invocation): void {
+function checkUsage({ flags, args }: CommandInvocation): void {
   const [hasAge, isRehearsal] = [flags.given('max-age'), flags.bool('restore')];
-  if (hasAge && flags.duration('max-age') <= 0) throw badArgs('--max-age must be positive, such as 10m');
+  if (hasAge && flags.duration('max-age') <= 0) throw badArgsError('--max-age must be positive, such as 10m');
   if (args.length > 0 && (hasAge || isRehearsal))
-    throw badArgs('--max-age and --restore take no names; select the backup to restore with --backup');
-  for (const { name } of [...whichFlags, quotaFlag])
-    if (flags.given(name) && !isRehearsal && !(hasAge && name === 'cluster-id')) throw badArgs(`--${name} requires --restore`);
+    throw badArgsError('--max-age and --restore take no names; select the backup to restore with --backup');
+  for (const { name } of [...backupSelectionFlags, quotaFlag])
+    if (flags.given(name) && !isRehearsal && !(hasAge && name === 'cluster-id')) throw badArgsError(`--${name} requires --restore`);
 }
 
-export const verify: CommandSpec = {
+export const backupVerifyCommand: CommandSpec = {
   name: 'verify',
   args: '[name ...]',
   summary: 'Check that backups are intact, recent and restorable',
@@ -88,10 +88,10 @@ export const verify: CommandSpec = {
     { command: 'backup verify --from=/mnt/backups --max-age=10m', about: 'a cheap check for cron and monitoring' },
     { command: 'backup verify --from=/mnt/backups --restore', about: 'rehearse a restore' },
   ],
-  flags: byName([
+  flags: sortFlagsByName([
     ...decryptFlags,
-    ...from,
-    ...whichFlags,
+    ...backupSourceFlags,
+    ...backupSelectionFlags,
     quotaFlag,
     {
       name: 'max-age',
@@ -103,7 +103,7 @@ export const verify: CommandSpec = {
   ]),
   required: ['from'],
   run: (inv) =>
-    withPlace(inv, 'from', async (all) => {
+    withStorage(inv, 'from', async (all) => {
       checkUsage(inv);
       if (inv.flags.given('max-age') || inv.flags.bool('restore')) {
         const isFresh = !inv.flags.given('max-age') || (await checkAge(inv, all));
@@ -111,42 +111,42 @@ export const verify: CommandSpec = {
         return isFresh ? 0 : ExitCode.Error;
       }
       const { backups, place } = all;
-      const keys = await keyRingOf(inv, backups);
-      const last = new backups.LastWhole();
+      const keys = await loadDecryptionKeyRing(inv, backups);
+      const last = new backups.FullBackupCache();
       let bad = 0;
       let removed = 0;
-      let entries: readonly Entry[];
-      if (inv.args.length > 0) entries = await Promise.all(inv.args.map((name) => backups.namedEntry(place, name)));
+      let entries: readonly Manifest[];
+      if (inv.args.length > 0) entries = await Promise.all(inv.args.map((name) => backups.readManifestByName(place, name)));
       else {
         const files = await place.list();
-        const catalogue = await backups.readCatalogue(place, files);
+        const catalogue = await backups.readBackupCatalog(place, files);
         entries = catalogue.entries;
         bad = catalogue.problems.length;
-        for (const problem of catalogue.problems) stdout(`${problem}\n`);
+        for (const problem of catalogue.problems) writeStdout(`${problem}\n`);
         if (entries.length === 0) throw new backups.BackupError(`no backup in ${place.name}`);
-        for await (const { isSound, text } of backups.checkLines(place, files, entries)) {
-          stdout(`${text}\n`);
+        for await (const { isSound, text } of backups.verifyBackupChains(place, files, entries)) {
+          writeStdout(`${text}\n`);
           if (!isSound) bad++;
         }
-        for (const text of backups.loneChanges(files, entries)) stdout(`${text}\n`);
+        for (const text of backups.describeOrphanedChains(files, entries)) writeStdout(`${text}\n`);
       }
       for (const entry of entries)
         try {
-          stdout(`${entry.name}: ${await check(all, keys, last, entry)}\n`);
+          writeStdout(`${entry.name}: ${await check(all, keys, last, entry)}\n`);
         } catch (error) {
           // While this command reads for hours, old backups may be removed as usual. But if the
           // user named the backup, its absence is an error.
-          if (inv.args.length === 0 && (await backups.wasRemoved(place, entry))) {
-            stdout(`${entry.name}: was removed meanwhile\n`);
+          if (inv.args.length === 0 && (await backups.wasBackupRemoved(place, entry))) {
+            writeStdout(`${entry.name}: was removed meanwhile\n`);
             removed++;
             continue;
           }
-          stdout(`${entry.name}: ${backups.placeErrorText(error).replace(`${entry.name} `, '')}\n`);
+          writeStdout(`${entry.name}: ${backups.describeStorageError(error).replace(`${entry.name} `, '')}\n`);
           bad++;
         }
       last.close();
       // Old backups are only removed when newer ones remain. So if none are left, report an error.
-      if (removed > 0 && (await backups.readCatalogue(place)).entries.length === 0)
+      if (removed > 0 && (await backups.readBackupCatalog(place)).entries.length === 0)
         throw new backups.BackupError(`no backup is left in ${place.name}`);
       return bad === 0 ? 0 : ExitCode.Error;
     }),

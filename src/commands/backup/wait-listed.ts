@@ -1,26 +1,26 @@
 import { BackupError } from './backup-error.ts';
-import type { Place } from './place.ts';
+import type { BackupStorage } from './place.ts';
 
 /** A new file does not appear in the list, or has disappeared. */
-export class NotListed extends BackupError {}
+export class FileNotListedError extends BackupError {}
 
 /**
  * Some services list a new file only after seconds. Check this many times, with this pause in ms.
  */
-const looks = 10;
+const listAttemptsMax = 10;
 const pauseMs = 1000;
 
 /**
  * Resolves when the place lists these files. A backup that is not listed cannot be found. @throws
  * NotListed
  */
-export async function waitListed(place: Place, names: readonly string[], wait: (ms: number) => Promise<unknown> = pause): Promise<void> {
+export async function waitUntilFilesListed(place: BackupStorage, names: readonly string[], wait: (ms: number) => Promise<unknown> = pause): Promise<void> {
   for (let look = 1; ; look++) {
     const listed = new Set((await place.list()).map((file) => file.name));
     const missing = names.find((name) => !listed.has(name));
     if (missing === undefined) return;
-    if (look === looks)
-      throw new NotListed(`${place.name} has ${missing}, but does not list it`, 'a backup there would not be found again');
+    if (look === listAttemptsMax)
+      throw new FileNotListedError(`${place.name} has ${missing}, but does not list it`, 'a backup there would not be found again');
     await wait(pauseMs);
   }
 }

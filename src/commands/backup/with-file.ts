@@ -4,7 +4,7 @@ import type { Disk, DiskFile } from '../../base/disk.ts';
  * A disk on which an open file can be read again by its name. The content may differ from the file
  * that actually has that name.
  */
-export function withFile(disk: Disk, file: DiskFile): Disk {
+export function overlayFileOnDisk(disk: Disk, file: DiskFile): Disk {
   return {
     mkdir: (path, mode) => disk.mkdir(path, mode),
     open: (path, options) => (path === file.path ? file : disk.open(path, options)),
@@ -24,7 +24,7 @@ export function withFile(disk: Disk, file: DiskFile): Disk {
  * The same file with the path that the user knows, for messages. A file of a bucket is in a
  * temporary folder.
  */
-export function shownAs(file: DiskFile, path: string): DiskFile {
+export function withDisplayPath(file: DiskFile, path: string): DiskFile {
   return {
     path,
     size: () => file.size(),

@@ -1,6 +1,6 @@
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stdout } from '../process/output.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStdout } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import type * as certificates from './certificates.ts';
 
@@ -26,14 +26,14 @@ const forFlag: FlagSpec = {
 };
 const hostFlag = (usage: string): FlagSpec => ({ name: 'host', type: 'strings', value: 'LIST', usage });
 
-function purposeOf(inv: Invocation): (typeof purposes)[number] {
+function parsePurpose(inv: CommandInvocation): (typeof purposes)[number] {
   const text = inv.flags.string('for');
   const found = purposes.find((p) => p === text);
-  if (found === undefined) throw badArgs(`--for must be one of ${purposes.join(', ')}, not ${JSON.stringify(text)}`);
+  if (found === undefined) throw badArgsError(`--for must be one of ${purposes.join(', ')}, not ${JSON.stringify(text)}`);
   return found;
 }
 
-function formatOf(inv: Invocation): 'simple' | 'json' {
+function parseOutputFormat(inv: CommandInvocation): 'simple' | 'json' {
   inv.readEnvironment();
   const format = inv.flags.string('write-out');
   if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, 'cert prints as simple or json');
@@ -69,18 +69,18 @@ const init: CommandSpec = {
     forceFlag,
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('cert init command requires no arguments');
-    const format = formatOf(inv);
+    if (inv.args.length > 0) throw badArgsError('cert init command requires no arguments');
+    const format = parseOutputFormat(inv);
     const { flags } = inv;
     const made = await withCertificates((c) =>
-      c.makeAuthority(flags.string('dir'), {
+      c.createCa(flags.string('dir'), {
         name: flags.string('name'),
         days: flags.int('days'),
         nowMs: Date.now(),
         force: flags.bool('force'),
       }),
     );
-    tellMade(format, made);
+    reportIssued(format, made);
   },
 };
 
@@ -107,9 +107,9 @@ const issue: CommandSpec = {
   ],
   async run(inv) {
     const name = inv.onlyArg('cert issue command requires a name as its argument');
-    const format = formatOf(inv);
+    const format = parseOutputFormat(inv);
     const { flags } = inv;
-    const purpose = purposeOf(inv);
+    const purpose = parsePurpose(inv);
     const made = await withCertificates((c) =>
       c.issueCertificate(flags.string('dir'), {
         name,
@@ -121,13 +121,13 @@ const issue: CommandSpec = {
         force: flags.bool('force'),
       }),
     );
-    tellMade(format, made);
+    reportIssued(format, made);
   },
 };
 
-function tellMade(format: 'simple' | 'json', made: { certFile: string; keyFile: string; notAfter: Date }): void {
-  if (format === 'json') stdout(`${JSON.stringify({ cert: made.certFile, key: made.keyFile, not_after: made.notAfter.toISOString() })}\n`);
-  else stdout(`${made.certFile}\n${made.keyFile}\nvalid until ${made.notAfter.toISOString().slice(0, 10)}\n`);
+function reportIssued(format: 'simple' | 'json', made: { certFile: string; keyFile: string; notAfter: Date }): void {
+  if (format === 'json') writeStdout(`${JSON.stringify({ cert: made.certFile, key: made.keyFile, not_after: made.notAfter.toISOString() })}\n`);
+  else writeStdout(`${made.certFile}\n${made.keyFile}\nvalid until ${made.notAfter.toISOString().slice(0, 10)}\n`);
 }
 
 const check: CommandSpec = {
@@ -152,12 +152,12 @@ const check: CommandSpec = {
   async run(inv) {
     const [certFile, keyFile] = inv.args;
     if (certFile === undefined || inv.args.length > 2)
-      throw badArgs('cert check command requires a certificate file and, if any, its key file');
-    const format = formatOf(inv);
+      throw badArgsError('cert check command requires a certificate file and, if any, its key file');
+    const format = parseOutputFormat(inv);
     const { flags } = inv;
-    const purpose = purposeOf(inv);
+    const purpose = parsePurpose(inv);
     const { findings, certificate } = await withCertificates((c) =>
-      c.examine({
+      c.inspectCertificate({
         certFile,
         keyFile,
         caFile: flags.string('ca') || undefined,
@@ -170,16 +170,16 @@ const check: CommandSpec = {
     const works = findings.every((f) => f.level !== 'error');
     if (format === 'json') {
       const shown = findings.map(({ level, about, text, advice }) => ({ level, about, text, ...(advice === '' ? {} : { advice }) }));
-      stdout(`${JSON.stringify({ ok: works, certificate: certificate ?? null, findings: shown })}\n`);
+      writeStdout(`${JSON.stringify({ ok: works, certificate: certificate ?? null, findings: shown })}\n`);
     } else {
       const lines = findings.map((f) => `${f.level.padEnd(8)}${f.about}: ${f.text}${f.advice === '' ? '' : `\n        → ${f.advice}`}\n`);
-      stdout(`${lines.join('')}${works ? 'it will work' : 'it will not work'}\n`);
+      writeStdout(`${lines.join('')}${works ? 'it will work' : 'it will not work'}\n`);
     }
     return works ? 0 : 1;
   },
 };
 
-export const cert: CommandSpec = {
+export const certCommand: CommandSpec = {
   name: 'cert',
   group: 'Authentication commands',
   tsetcdOnly: true,

@@ -13,8 +13,8 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { generate } from 'selfsigned';
 import { TrustedCertificates } from '../../base/certificate-chain.ts';
-import { derChildren, derValueAt, type DerValue } from '../../base/der.ts';
-import { placeFile } from '../../host/place-file.ts';
+import { parseDerChildren, parseDerValue, type DerValue } from '../../base/der.ts';
+import { writeFileAtomically } from '../../host/place-file.ts';
 
 const dayMs = 24 * 3_600_000;
 /**
@@ -22,18 +22,18 @@ const dayMs = 24 * 3_600_000;
  */
 const backdateMs = 5 * 60_000;
 /** Remaining days below which a certificate causes a warning. */
-const endsSoonDays = 30;
+const expiryWarningDays = 30;
 /** Largest file that is read, in bytes. A system's complete bundle of authorities has 250 KB. */
 const pemBytesMax = 4 * 1024 * 1024;
 const rsaBitsMin = 2048;
 
-export const authorityFiles = { cert: 'ca.crt', key: 'ca.key' } as const;
+export const caFileNames = { cert: 'ca.crt', key: 'ca.key' } as const;
 
 /**
  * `member`: server and client, since members are both to each other; `client`: for a user;
  * `server`: only a server.
  */
-export type Purpose = 'member' | 'client' | 'server';
+export type CertificatePurpose = 'member' | 'client' | 'server';
 
 /** An error for the user; `hint` says what to try. */
 export class CertificateError extends Error {
@@ -46,7 +46,7 @@ export class CertificateError extends Error {
   }
 }
 
-export interface Issued {
+export interface IssuedCertificate {
   readonly certFile: string;
   readonly keyFile: string;
   readonly notAfter: Date;
@@ -56,15 +56,15 @@ export interface Issued {
  * Creates the authority's certificate and key in `dir`.
  * @throws CertificateError when they exist and `force` is not set
  */
-export async function makeAuthority(
+export async function createCa(
   dir: string,
   options: { readonly name: string; readonly days: number; readonly nowMs: number; readonly force: boolean },
-): Promise<Issued> {
+): Promise<IssuedCertificate> {
   checkName(options.name);
-  const files = { certFile: join(dir, authorityFiles.cert), keyFile: join(dir, authorityFiles.key) };
+  const files = { certFile: join(dir, caFileNames.cert), keyFile: join(dir, caFileNames.key) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   makeDir(dir);
-  const span = spanOf(options);
+  const span = validityPeriod(options);
   const made = await generate([{ name: 'commonName', value: options.name }], {
     ...keyOptions('ec'),
     ...span,
@@ -74,8 +74,8 @@ export async function makeAuthority(
       { name: 'keyUsage', keyCertSign: true, cRLSign: true, critical: true },
     ],
   });
-  place(files.keyFile, made.private, 0o600);
-  place(files.certFile, made.cert, 0o644);
+  writePemFile(files.keyFile, made.private, 0o600);
+  writePemFile(files.certFile, made.cert, 0o644);
   return { ...files, notAfter: span.notAfterDate };
 }
 
@@ -89,14 +89,14 @@ export async function issueCertificate(
   dir: string,
   options: {
     readonly name: string;
-    readonly purpose: Purpose;
+    readonly purpose: CertificatePurpose;
     readonly commonName: string;
     readonly hosts: readonly string[];
     readonly days: number;
     readonly nowMs: number;
     readonly force: boolean;
   },
-): Promise<Issued> {
+): Promise<IssuedCertificate> {
   const { name, purpose, commonName, hosts } = options;
   if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]{0,127}$/.test(name) || name === 'ca')
     throw new CertificateError(
@@ -110,13 +110,13 @@ export async function issueCertificate(
       'a certificate that is served with needs the names it is reached by',
       'give --host NAME or --host ADDRESS, as often as needed',
     );
-  const ca = readAuthority(dir);
+  const ca = readCa(dir);
   const caEnd = Date.parse(ca.certificate.validTo);
   if (caEnd <= options.nowMs) throw new CertificateError(`the authority in ${dir} has expired`, 'make a new one: cert init --force');
   const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   // A certificate must not outlive its authority.
-  const asked = spanOf(options);
+  const asked = validityPeriod(options);
   const span = { ...asked, notAfterDate: new Date(Math.min(asked.notAfterDate.getTime(), caEnd)) };
   const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
   const made = await generate([{ name: 'commonName', value: commonName }], {
@@ -137,12 +137,12 @@ export async function issueCertificate(
           ]),
     ],
   });
-  const issued = underOwnName(made.cert, ca.certificate, ca.key);
+  const issued = resignWithExactCaName(made.cert, ca.certificate, ca.key);
   const leaf = new X509Certificate(issued);
   if (!leaf.checkIssued(ca.certificate) || !leaf.verify(ca.certificate.publicKey))
     throw new CertificateError(`the authority in ${dir} cannot sign: its key and certificate do not go together`);
-  place(files.keyFile, made.private, 0o600);
-  place(files.certFile, issued, 0o644);
+  writePemFile(files.keyFile, made.private, 0o600);
+  writePemFile(files.certFile, issued, 0o644);
   return { ...files, notAfter: span.notAfterDate };
 }
 
@@ -151,26 +151,26 @@ export async function issueCertificate(
  * bytes, and there are several encodings for text: openssl writes UTF-8 where this library writes
  * printable strings.
  */
-function underOwnName(pem: string, authority: X509Certificate, key: KeyObject): string {
+function resignWithExactCaName(pem: string, authority: X509Certificate, key: KeyObject): string {
   const der = new X509Certificate(pem).raw;
-  const parts = (bytes: Buffer, of = derValueAt(bytes, 0, bytes.length)): DerValue[] => (of && derChildren(bytes, of)) ?? [];
+  const parts = (bytes: Buffer, of = parseDerValue(bytes, 0, bytes.length)): DerValue[] => (of && parseDerChildren(bytes, of)) ?? [];
   const cut = (bytes: Buffer, value: DerValue | undefined): Buffer => bytes.subarray(value?.start, value?.to);
   // The fields are: version, serial number, algorithm, issuer, validity, subject.
   const [body, algorithm] = parts(der);
   const fields = parts(der, body);
   const own = parts(authority.raw, parts(authority.raw)[0]);
   const name = cut(authority.raw, own[own[0]?.tag === 0xa0 ? 5 : 4]);
-  const signed = derOf(0x30, ...fields.map((f, i) => (i === 3 ? name : cut(der, f))));
-  return pemOf(derOf(0x30, signed, cut(der, algorithm), derOf(0x03, Buffer.from([0]), sign('sha256', signed, key))));
+  const signed = encodeDer(0x30, ...fields.map((f, i) => (i === 3 ? name : cut(der, f))));
+  return encodePem(encodeDer(0x30, signed, cut(der, algorithm), encodeDer(0x03, Buffer.from([0]), sign('sha256', signed, key))));
 }
 
-function derOf(tag: number, ...content: readonly Buffer[]): Buffer {
+function encodeDer(tag: number, ...content: readonly Buffer[]): Buffer {
   const length = content.reduce((sum, c) => sum + c.length, 0);
   const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
   return Buffer.concat([Buffer.from([tag, ...size]), ...content]);
 }
 
-function pemOf(der: Buffer): string {
+function encodePem(der: Buffer): string {
   const lines = der.toString('base64').match(/.{1,64}/g) ?? [];
   return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
 }
@@ -179,7 +179,7 @@ function keyOptions(kind: 'ec' | 'rsa') {
   return { keyType: kind, algorithm: 'sha256', ...(kind === 'ec' ? { curve: 'P-256' as const } : { keySize: 3072 }) };
 }
 
-function spanOf(o: { readonly days: number; readonly nowMs: number }): { notBeforeDate: Date; notAfterDate: Date } {
+function validityPeriod(o: { readonly days: number; readonly nowMs: number }): { notBeforeDate: Date; notAfterDate: Date } {
   if (!(o.days >= 1 && o.days <= 36_500)) throw new CertificateError(`--days ${o.days} is not between 1 and 36500`);
   return { notBeforeDate: new Date(o.nowMs - backdateMs), notAfterDate: new Date(o.nowMs + o.days * dayMs) };
 }
@@ -212,20 +212,20 @@ function makeDir(dir: string): void {
   }
 }
 
-function place(path: string, text: string, mode: number): void {
+function writePemFile(path: string, text: string, mode: number): void {
   try {
-    placeFile(path, text, mode);
+    writeFileAtomically(path, text, mode);
   } catch (error) {
     throw fileError(path, error);
   }
 }
 
-function readAuthority(dir: string): { certPem: string; keyPem: string; certificate: X509Certificate; key: KeyObject } {
-  const certFile = join(dir, authorityFiles.cert);
+function readCa(dir: string): { certPem: string; keyPem: string; certificate: X509Certificate; key: KeyObject } {
+  const certFile = join(dir, caFileNames.cert);
   if (statSync(certFile, { throwIfNoEntry: false }) === undefined)
     throw new CertificateError(`there is no authority in ${dir}`, `make one first: cert init --dir ${dir}`);
   const certPem = readText(certFile);
-  const keyPem = readText(join(dir, authorityFiles.key));
+  const keyPem = readText(join(dir, caFileNames.key));
   try {
     return { certPem, keyPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
   } catch (error) {
@@ -250,7 +250,7 @@ function fileError(path: string, error: unknown): CertificateError {
 
 // ---- checks of existing files
 
-export interface Finding {
+export interface CertificateFinding {
   /** `error`: the member or client cannot work; `warning`: it soon may not. */
   readonly level: 'ok' | 'warning' | 'error';
   readonly about: 'file' | 'key' | 'permissions' | 'validity' | 'chain' | 'usage' | 'names' | 'common name' | 'strength';
@@ -259,8 +259,8 @@ export interface Finding {
   readonly advice: string;
 }
 
-export interface Examined {
-  readonly findings: readonly Finding[];
+export interface CertificateReport {
+  readonly findings: readonly CertificateFinding[];
   /** Undefined when no certificate could be read. */
   readonly certificate:
     | {
@@ -276,12 +276,12 @@ export interface Examined {
     | undefined;
 }
 
-export interface ExamineOptions {
+export interface CertificateCheckOptions {
   readonly certFile: string;
   /** Undefined: do not check a key. */
   readonly keyFile: string | undefined;
   readonly caFile: string | undefined;
-  readonly purpose: Purpose;
+  readonly purpose: CertificatePurpose;
   /** The names and addresses at which it will be reached. */
   readonly hosts: readonly string[];
   /** The expected common name (`--peer-cert-allowed-cn`, or the user). */
@@ -305,9 +305,9 @@ const weakSignatures: readonly (readonly [string, string])[] = [
  * Checks everything, and returns the findings in the order of a handshake. Never throws because of
  * a file's content.
  */
-export function examine(o: ExamineOptions): Examined {
-  const findings: Finding[] = [];
-  const add = (level: Finding['level'], about: Finding['about'], text: string, advice = ''): void =>
+export function inspectCertificate(o: CertificateCheckOptions): CertificateReport {
+  const findings: CertificateFinding[] = [];
+  const add = (level: CertificateFinding['level'], about: CertificateFinding['about'], text: string, advice = ''): void =>
     void findings.push({ level, about, text, advice });
   const read = (path: string): string | undefined => {
     try {
@@ -318,7 +318,7 @@ export function examine(o: ExamineOptions): Examined {
     }
   };
   const pem = read(o.certFile);
-  const blocks = pem === undefined ? [] : certificatesIn(pem);
+  const blocks = pem === undefined ? [] : splitPemCertificates(pem);
   if (pem !== undefined && blocks.length === 0) {
     const key = /-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem);
     add(
@@ -331,7 +331,7 @@ export function examine(o: ExamineOptions): Examined {
   const chain: X509Certificate[] = [];
   for (const block of blocks) {
     try {
-      chain.push(parsed(block));
+      chain.push(parseCertificate(block));
     } catch (error) {
       add('error', 'file', `${o.certFile}: a certificate cannot be read: ${(error as Error).message}`);
     }
@@ -344,9 +344,9 @@ export function examine(o: ExamineOptions): Examined {
   if (o.caFile !== undefined) examineChain(chain, o.caFile, o, read, add);
   const usages = leaf.keyUsage?.map((oid) => usageOids[oid] ?? oid) ?? [];
   examineUsage(leaf, usages, o.purpose, add);
-  const names = namesOf(leaf.subjectAltName);
+  const names = parseAltNames(leaf.subjectAltName);
   examineNames(leaf, names, o, add);
-  const commonName = commonNameOf(leaf.subject);
+  const commonName = parseCommonName(leaf.subject);
   if (o.commonName !== undefined && o.commonName !== commonName)
     add(
       'error',
@@ -378,9 +378,9 @@ export function examine(o: ExamineOptions): Examined {
   };
 }
 
-type Add = (level: Finding['level'], about: Finding['about'], text: string, advice?: string) => void;
+type AddFinding = (level: CertificateFinding['level'], about: CertificateFinding['about'], text: string, advice?: string) => void;
 
-function examineKey(file: string, leaf: X509Certificate | undefined, read: (path: string) => string | undefined, add: Add): void {
+function examineKey(file: string, leaf: X509Certificate | undefined, read: (path: string) => string | undefined, add: AddFinding): void {
   const pem = read(file);
   if (pem === undefined) return;
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
@@ -400,7 +400,7 @@ function examineKey(file: string, leaf: X509Certificate | undefined, read: (path
       'error',
       'key',
       `${file} holds no private key in PEM`,
-      certificatesIn(pem).length > 0 ? 'certificate and key have changed places' : '',
+      splitPemCertificates(pem).length > 0 ? 'certificate and key have changed places' : '',
     );
     return;
   }
@@ -414,37 +414,37 @@ function examineKey(file: string, leaf: X509Certificate | undefined, read: (path
   else add('ok', 'permissions', `${file} is its owner's alone`);
 }
 
-function examineValidity(c: X509Certificate, what: string, nowMs: number, add: Add): void {
+function examineValidity(c: X509Certificate, what: string, nowMs: number, add: AddFinding): void {
   const from = Date.parse(c.validFrom);
   const to = Date.parse(c.validTo);
   const days = Math.floor((to - nowMs) / dayMs);
   if (Number.isNaN(from) || Number.isNaN(to)) add('error', 'validity', `the times of ${what} cannot be read`, 'issue anew');
-  else if (from > nowMs) add('error', 'validity', `${what} is not valid before ${day(from)}`, 'is the clock of this machine right?');
+  else if (from > nowMs) add('error', 'validity', `${what} is not valid before ${formatDate(from)}`, 'is the clock of this machine right?');
   else if (to <= nowMs)
     add(
       'error',
       'validity',
-      `${what} has expired on ${day(to)}`,
+      `${what} has expired on ${formatDate(to)}`,
       'issue a new one and put it in place: members take it up without a restart',
     );
-  else if (days < endsSoonDays)
-    add('warning', 'validity', `${what} expires in ${days} days, on ${day(to)}`, 'issue a new one and put it in place');
-  else add('ok', 'validity', `${what} is valid until ${day(to)} (${days} days)`);
+  else if (days < expiryWarningDays)
+    add('warning', 'validity', `${what} expires in ${days} days, on ${formatDate(to)}`, 'issue a new one and put it in place');
+  else add('ok', 'validity', `${what} is valid until ${formatDate(to)} (${days} days)`);
 }
 
 function examineChain(
   chain: readonly X509Certificate[],
   file: string,
-  { nowMs, purpose }: Pick<ExamineOptions, 'nowMs' | 'purpose'>,
+  { nowMs, purpose }: Pick<CertificateCheckOptions, 'nowMs' | 'purpose'>,
   read: (path: string) => string | undefined,
-  add: Add,
+  add: AddFinding,
 ): void {
   const pem = read(file);
   if (pem === undefined) return;
   const authorities: X509Certificate[] = [];
-  for (const block of certificatesIn(pem)) {
+  for (const block of splitPemCertificates(pem)) {
     try {
-      authorities.push(parsed(block));
+      authorities.push(parseCertificate(block));
     } catch (error) {
       add('error', 'chain', `${file}: an authority cannot be read: ${(error as Error).message}`);
     }
@@ -462,7 +462,7 @@ function examineChain(
   // to an authority.
   let at = leaf;
   for (let steps = 0; steps <= chain.length; steps++) {
-    const trusted = authorities.find((a) => signs(a, at));
+    const trusted = authorities.find((a) => isSignerOf(a, at));
     if (trusted !== undefined) {
       if (!trusted.ca)
         add('error', 'chain', `${oneLine(trusted.subject)} in ${file} is no authority: it may not sign`, 'make one: cert init');
@@ -471,7 +471,7 @@ function examineChain(
       else examineAsMember(chain, authorities, trusted, { nowMs, purpose }, add);
       return;
     }
-    const between = chain.find((c) => c !== at && signs(c, at));
+    const between = chain.find((c) => c !== at && isSignerOf(c, at));
     if (between === undefined) break;
     if (!between.ca) add('error', 'chain', `${oneLine(between.subject)} is no authority: it may not sign`);
     at = between;
@@ -494,8 +494,8 @@ function examineAsMember(
   chain: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   top: X509Certificate,
-  { nowMs, purpose }: Pick<ExamineOptions, 'nowMs' | 'purpose'>,
-  add: Add,
+  { nowMs, purpose }: Pick<CertificateCheckOptions, 'nowMs' | 'purpose'>,
+  add: AddFinding,
 ): void {
   const leaf = chain[0] as X509Certificate;
   const usage = purpose === 'client' ? 'client' : 'server';
@@ -507,7 +507,7 @@ function examineAsMember(
   else add('error', 'chain', fault, 'issue one with: cert issue');
 }
 
-function signs(authority: X509Certificate, of: X509Certificate): boolean {
+function isSignerOf(authority: X509Certificate, of: X509Certificate): boolean {
   try {
     return authority.subject === of.issuer && of.verify(authority.publicKey);
   } catch {
@@ -515,7 +515,7 @@ function signs(authority: X509Certificate, of: X509Certificate): boolean {
   }
 }
 
-function examineUsage(leaf: X509Certificate, usages: readonly string[], purpose: Purpose, add: Add): void {
+function examineUsage(leaf: X509Certificate, usages: readonly string[], purpose: CertificatePurpose, add: AddFinding): void {
   if (leaf.ca) add('warning', 'usage', 'the certificate is an authority itself', 'serve with one that it has issued: cert issue');
   // Without this extension, every use is allowed.
   if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
@@ -531,7 +531,7 @@ function examineUsage(leaf: X509Certificate, usages: readonly string[], purpose:
   }
 }
 
-function examineNames(leaf: X509Certificate, names: readonly string[], o: ExamineOptions, add: Add): void {
+function examineNames(leaf: X509Certificate, names: readonly string[], o: CertificateCheckOptions, add: AddFinding): void {
   if (names.length === 0 && o.purpose !== 'client') {
     add('error', 'names', 'there are no alternative names, and a common name is no host name', 'issue one with --host');
     return;
@@ -542,7 +542,7 @@ function examineNames(leaf: X509Certificate, names: readonly string[], o: Examin
   if (missing.length === 0 && names.length > 0) add('ok', 'names', names.join(', '));
 }
 
-function examineStrength(leaf: X509Certificate, add: Add): void {
+function examineStrength(leaf: X509Certificate, add: AddFinding): void {
   const { asymmetricKeyType: kind, asymmetricKeyDetails: details } = leaf.publicKey;
   if (kind === 'rsa' && (details?.modulusLength ?? 0) < rsaBitsMin)
     add('error', 'strength', `an RSA key of ${details?.modulusLength} bits is too short`, `${rsaBitsMin} or more, or an elliptic curve`);
@@ -553,7 +553,7 @@ function examineStrength(leaf: X509Certificate, add: Add): void {
 }
 
 /** Parses a certificate completely. @throws Error */
-function parsed(block: string): X509Certificate {
+function parseCertificate(block: string): X509Certificate {
   const c = new X509Certificate(block);
   // OpenSSL parses these parts only when they are read.
   void c.publicKey.asymmetricKeyDetails;
@@ -562,11 +562,11 @@ function parsed(block: string): X509Certificate {
   return c;
 }
 
-function certificatesIn(pem: string): string[] {
+function splitPemCertificates(pem: string): string[] {
   return pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
 }
 
-function namesOf(text: string | undefined): string[] {
+function parseAltNames(text: string | undefined): string[] {
   return (text ?? '').split(', ').flatMap((n) => {
     const m = /^(?:DNS|IP Address):(.*)$/.exec(n);
     return m === null ? [] : [m[1] ?? ''];
@@ -574,7 +574,7 @@ function namesOf(text: string | undefined): string[] {
 }
 
 /** The common name; if there are several, the last one, as members do. */
-function commonNameOf(subject: string): string {
+function parseCommonName(subject: string): string {
   return [...subject.matchAll(/^CN=(.*)$/gm)].at(-1)?.[1] ?? '';
 }
 
@@ -582,6 +582,6 @@ function oneLine(name: string): string {
   return name.replace(/\n/g, ', ');
 }
 
-function day(ms: number): string {
+function formatDate(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }

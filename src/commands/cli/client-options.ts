@@ -1,11 +1,11 @@
 /** Creates the options of the connection from the global flags. */
 import type { ClientOptions } from '../../client/options.ts';
 import type { ChannelTls, TlsMaterial } from '../../wire/channel-options.ts';
-import { tlsFromFiles } from '../../wire/tls-from-files.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Flags } from './flags.ts';
+import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { ParsedFlags } from './flags.ts';
 import type { PasswordSource } from './password-cache.ts';
-import { ioText } from '../process/io-text.ts';
+import { formatIoError } from '../process/io-text.ts';
 
 /** Some members may be down when a command sends its first request: skip those at once. */
 const requestBytesMax = 2 * 1024 * 1024;
@@ -17,23 +17,23 @@ const unlimitedDialMs = 20_000;
  * Replaces an empty endpoint in a list. The name never exists (RFC 2606), so that calls to it time
  * out as in etcdctl.
  */
-export const nowhere = 'endpoint.invalid:0';
+export const unresolvableEndpoint = 'endpoint.invalid:0';
 
 /**
  * @param gatherMs  see `ChannelOptions`
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
-export async function clientOptions(flags: Flags, gatherMs?: number): Promise<ClientOptions> {
+export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: number): Promise<ClientOptions> {
   // Loading Node's HTTP/2 takes a third of the start, so commands without a server avoid it.
   const { connectHttp2 } = await import('../../wire/http2-channel.ts');
-  const endpoints = await endpointsOf(flags);
-  const tls = tlsOf(flags);
-  const login = await loginOf(flags);
+  const endpoints = await resolveEndpoints(flags);
+  const tls = loadTlsFromFlags(flags);
+  const login = await resolveLogin(flags);
   if (endpoints.length === 0 || (endpoints.length === 1 && endpoints[0] === ''))
     throw new CommandError(ExitCode.BadConnection, 'etcdclient: no available endpoints');
   const given = (name: string): number | undefined => (flags.int(name) > 0 ? flags.int(name) : undefined);
   return {
-    endpoints: endpoints.map((e) => (e === '' ? nowhere : e)),
+    endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
     ...login,
     tls,
     connect: gatherMs === undefined ? connectHttp2 : (target, options) => connectHttp2(target, { ...options, gatherMs }),
@@ -46,27 +46,27 @@ export async function clientOptions(flags: Flags, gatherMs?: number): Promise<Cl
 }
 
 /** The endpoints from the flags or from DNS; may be empty. */
-export async function endpointsOf(flags: Flags): Promise<string[]> {
+export async function resolveEndpoints(flags: ParsedFlags): Promise<string[]> {
   const domain = flags.string('discovery-srv');
   if (domain !== '') {
-    const { discoverEndpoints } = await import('./srv-endpoints.ts');
-    return discoverEndpoints(domain, flags.string('discovery-srv-name'), flags.bool('insecure-discovery'));
+    const { discoverSrvEndpoints } = await import('./srv-endpoints.ts');
+    return discoverSrvEndpoints(domain, flags.string('discovery-srv-name'), flags.bool('insecure-discovery'));
   }
   return flags.strings('endpoints').map((e) => e.trim());
 }
 
-function fileFlag(flags: Flags, name: string): string {
+function fileFlag(flags: ParsedFlags, name: string): string {
   const value = flags.string(name);
-  if (value === '' && flags.given(name)) throw badArgs(`empty string is passed to --${name} option`);
+  if (value === '' && flags.given(name)) throw badArgsError(`empty string is passed to --${name} option`);
   return value;
 }
 
 /** Undefined without TLS. */
-export function tlsOf(flags: Flags): ChannelTls | undefined {
+export function loadTlsFromFlags(flags: ParsedFlags): ChannelTls | undefined {
   const cert = fileFlag(flags, 'cert');
   const key = fileFlag(flags, 'key');
   const ca = fileFlag(flags, 'cacert');
-  return makeTls({
+  return loadClientTls({
     cert,
     key,
     ca,
@@ -75,7 +75,7 @@ export function tlsOf(flags: Flags): ChannelTls | undefined {
   });
 }
 
-export interface TlsFiles {
+export interface ClientTlsFiles {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
@@ -84,22 +84,22 @@ export interface TlsFiles {
 }
 
 /** @throws CommandError */
-export function makeTls(files: TlsFiles): ChannelTls | undefined {
+export function loadClientTls(files: ClientTlsFiles): ChannelTls | undefined {
   const { cert, key, ca, insecureSkipVerify } = files;
   if (cert === '' && key === '' && ca === '') return insecureSkipVerify || !files.insecureTransport ? { insecureSkipVerify } : undefined;
-  if ((cert === '') !== (key === '')) throw badArgs(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
+  if ((cert === '') !== (key === '')) throw badArgsError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   try {
-    return { ...tlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, checkMaterial), insecureSkipVerify };
+    return { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, checkTlsMaterial), insecureSkipVerify };
   } catch (error) {
-    throw error instanceof CommandError ? error : badArgs(ioText(error));
+    throw error instanceof CommandError ? error : badArgsError(formatIoError(error));
   }
 }
 
 /** @throws CommandError */
-function checkMaterial({ ca, cert, key }: TlsMaterial): void {
-  if (cert !== undefined && key !== undefined) checkPair(cert, key);
+function checkTlsMaterial({ ca, cert, key }: TlsMaterial): void {
+  if (cert !== undefined && key !== undefined) checkKeyPair(cert, key);
   // Every block has to be a certificate.
-  if (ca !== undefined && blockTypes(ca).some((type) => type !== 'CERTIFICATE')) throw badArgs('x509: malformed tbs certificate');
+  if (ca !== undefined && blockTypes(ca).some((type) => type !== 'CERTIFICATE')) throw badArgsError('x509: malformed tbs certificate');
 }
 
 /** The types of a file's PEM blocks, in order. */
@@ -115,21 +115,21 @@ function blockTypes(pem: Uint8Array): string[] {
  * Checks that certificate and key match, with the messages of Go's `tls.X509KeyPair`.
  * @throws CommandError
  */
-function checkPair(cert: Uint8Array, key: Uint8Array): void {
+function checkKeyPair(cert: Uint8Array, key: Uint8Array): void {
   const certTypes = blockTypes(cert);
   const keyTypes = blockTypes(key);
   const isKey = (type: string | undefined): boolean => type?.endsWith('PRIVATE KEY') === true;
   if (!certTypes.includes('CERTIFICATE')) {
-    if (certTypes.length === 0) throw badArgs('tls: failed to find any PEM data in certificate input');
-    throw badArgs(
+    if (certTypes.length === 0) throw badArgsError('tls: failed to find any PEM data in certificate input');
+    throw badArgsError(
       certTypes.length === 1 && isKey(certTypes[0])
         ? 'tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched'
         : `tls: failed to find "CERTIFICATE" PEM block in certificate input after skipping PEM blocks of the following types: [${certTypes.join(' ')}]`,
     );
   }
   if (!keyTypes.some(isKey)) {
-    if (keyTypes.length === 0) throw badArgs('tls: failed to find any PEM data in key input');
-    throw badArgs(
+    if (keyTypes.length === 0) throw badArgsError('tls: failed to find any PEM data in key input');
+    throw badArgsError(
       keyTypes.length === 1 && keyTypes[0] === 'CERTIFICATE'
         ? 'tls: found a certificate rather than a key in the PEM for the private key'
         : `tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: [${keyTypes.join(' ')}]`,
@@ -141,9 +141,9 @@ function checkPair(cert: Uint8Array, key: Uint8Array): void {
   try {
     matches = new X509Certificate(cert).checkPrivateKey(createPrivateKey(Buffer.from(key)));
   } catch (error) {
-    throw badArgs(`tls: failed to parse certificate or key: ${(error as Error).message}`);
+    throw badArgsError(`tls: failed to parse certificate or key: ${(error as Error).message}`);
   }
-  if (!matches) throw badArgs('tls: private key does not match public key');
+  if (!matches) throw badArgsError('tls: private key does not match public key');
 }
 
 type Login = Pick<ClientOptions, 'username' | 'password' | 'token' | 'tokens'>;
@@ -151,37 +151,37 @@ type Login = Pick<ClientOptions, 'username' | 'password' | 'token' | 'tokens'>;
 /**
  * Passwords that were found or typed, so that a command with several connections asks only once.
  */
-const passwords = new WeakMap<Flags, PasswordSource>();
+const passwords = new WeakMap<ParsedFlags, PasswordSource>();
 
 /**
  * A login that gets its password only when it is needed, from a file, a command or the user: the
  * context may have a stored token.
  */
-async function laterLogin(flags: Flags, username: string): Promise<Login | undefined> {
+async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | undefined> {
   const file = flags.has('password-file') ? flags.string('password-file') : '';
   const command = flags.has('password-command') ? flags.string('password-command') : '';
   if (username.includes(':') || flags.string('password') !== '') return undefined;
   if (file === '' && command === '' && flags.context?.keepsLogin !== true) return undefined;
-  if (file !== '' && command !== '') throw badArgs('--password-file and --password-command cannot be given together');
-  const { keptToken, passwordOfCommand, passwordOfFile } = await import('./login.ts');
+  if (file !== '' && command !== '') throw badArgsError('--password-file and --password-command cannot be given together');
+  const { openContextTokenStore, runPasswordCommand, readPasswordFile } = await import('./login.ts');
   const find = async (): Promise<string> => {
-    if (file !== '') return passwordOfFile(file);
-    return command === '' ? (await splitUser(username, '')).password : passwordOfCommand(command);
+    if (file !== '') return readPasswordFile(file);
+    return command === '' ? (await resolveUserAndPassword(username, '')).password : runPasswordCommand(command);
   };
   const { cachePassword } = await import('./password-cache.ts');
   const password = passwords.get(flags) ?? cachePassword(find, { canReload: file !== '' || command !== '' });
   passwords.set(flags, password);
-  return { username, password, tokens: keptToken(flags) };
+  return { username, password, tokens: openContextTokenStore(flags) };
 }
 
-async function loginOf(flags: Flags): Promise<Login> {
+async function resolveLogin(flags: ParsedFlags): Promise<Login> {
   const user = flags.string('user');
   const token = flags.string('auth-jwt-token');
   if (token !== '') return { token };
   if (user === '') return {};
-  const later = await laterLogin(flags, user);
+  const later = await lazyLogin(flags, user);
   if (later !== undefined) return later;
-  const login = await splitUser(user, flags.string('password'));
+  const login = await resolveUserAndPassword(user, flags.string('password'));
   // Remember a typed password for further connections of this command, and for the next lines of a
   // shell.
   const spec = flags.specs.get('password');
@@ -191,7 +191,7 @@ async function loginOf(flags: Flags): Promise<Login> {
 }
 
 /** Splits `name:password`. For a name alone, the password comes from its own flag or the user. */
-export async function splitUser(user: string, password: string): Promise<{ username: string; password: string }> {
+export async function resolveUserAndPassword(user: string, password: string): Promise<{ username: string; password: string }> {
   if (password !== '') return { username: user, password };
   const cut = user.indexOf(':');
   if (cut >= 0) return { username: user.slice(0, cut), password: user.slice(cut + 1) };

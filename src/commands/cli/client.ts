@@ -3,18 +3,18 @@
  * flags exist.
  */
 import { allGlobalFlags, globalFlags } from './globals.ts';
-import type { Program } from './invocation.ts';
-import { runTree } from './run.ts';
+import type { CliProgram } from './invocation.ts';
+import { runCommandTree } from './run.ts';
 import { withoutTsetcdOnly, type CommandSpec } from './spec.ts';
 
-export function runClient(
+export function runClientCommandLine(
   name: string,
   root: CommandSpec,
   argv: readonly string[],
   env: NodeJS.ProcessEnv,
-  runUtil?: Program['runUtil'],
+  runUtil?: CliProgram['runUtil'],
 ): Promise<number> {
   const own = name !== 'etcdctl';
-  const program: Program = { name, root: own ? root : withoutTsetcdOnly(root), globals: own ? allGlobalFlags : globalFlags, env, runUtil };
-  return runTree(program, argv);
+  const program: CliProgram = { name, root: own ? root : withoutTsetcdOnly(root), globals: own ? allGlobalFlags : globalFlags, env, runUtil };
+  return runCommandTree(program, argv);
 }

@@ -3,10 +3,10 @@
  * a file.
  */
 import { isatty } from 'node:tty';
-import type { Invocation } from './invocation.ts';
+import type { CommandInvocation } from './invocation.ts';
 
 /** NO_COLOR overrides FORCE_COLOR, which overrides the terminal's abilities. */
-export function colourful(inv: Invocation): boolean {
+export function shouldUseColor(inv: CommandInvocation): boolean {
   const { env } = inv.program;
   if (!inv.isTsetcd || (env['NO_COLOR'] ?? '') !== '') return false;
   const forced = env['FORCE_COLOR'];

@@ -3,26 +3,26 @@
  * `--confirm` ask first. On a protected cluster, these commands always ask.
  */
 import { Cluster } from '../../api/gen/methods.ts';
-import { hostOf, isLoopback } from '../../client/hosts.ts';
-import { isUnserved } from '../../client/portions.ts';
+import { urlHostname, isLoopback } from '../../client/hosts.ts';
+import { isTimeoutOrUnavailable } from '../../client/portions.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { protectedAt, protectedCluster, readContexts } from './contexts.ts';
-import type { Invocation } from './invocation.ts';
-import { stderr, stdin, stdout } from '../process/output.ts';
+import { protectedContextForEndpoints, protectedContextForFlags, readContexts } from './contexts.ts';
+import type { CommandInvocation } from './invocation.ts';
+import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import type { FlagSpec } from './spec.ts';
 
 /**
  * The flags of a command that changes members, users, roles, versions or much data. The command
- * must call `mayProceed` before it acts; `test/integration/commands/protected.test.ts` runs the examples
+ * must call `confirmWithPreview` before it acts; `test/integration/commands/protected.test.ts` runs the examples
  * of all commands to find those that do not.
  */
-export const guardFlags: readonly FlagSpec[] = [
+export const confirmationFlags: readonly FlagSpec[] = [
   { name: 'dry-run', type: 'bool', usage: 'only say what would happen', tsetcdOnly: true },
   { name: 'confirm', type: 'bool', usage: 'on a terminal, say what would happen and ask (also TSETCD_CONFIRM=1)', tsetcdOnly: true },
   { name: 'yes', type: 'bool', usage: 'do not ask, on a protected cluster either', tsetcdOnly: true },
 ];
 
-export interface Outlook {
+export interface ActionPreview {
   /** What would happen, such as `delete 3 keys`; printed after "would". */
   readonly deed: string;
   /** Names of the affected things; may be incomplete. */
@@ -31,8 +31,8 @@ export interface Outlook {
   readonly more?: number;
 }
 
-export interface Question {
-  readonly weight?: Weight;
+export interface ConfirmationOptions {
+  readonly weight?: ConfirmationLevel;
   /** Endpoints of the changed cluster, if it is not the one that the command line connects to. */
   readonly at?: readonly string[];
   /** Whether the command connects to no cluster, so that none may be asked for its members. */
@@ -43,25 +43,25 @@ export interface Question {
  * When a command asks: `small` changes never need confirmation on a protected cluster; `large` ones
  * always do if a user is present.
  */
-export type Weight = 'small' | 'usual' | 'large';
+export type ConfirmationLevel = 'small' | 'usual' | 'large';
 
 /** The port of a loopback address; undefined for other addresses. */
 function loopbackPort(endpoint: string): string | undefined {
   const url = endpoint.includes('://') ? endpoint : `http://${endpoint}`;
-  return isLoopback(hostOf(url)) ? /:(\d+)\/*$/.exec(url)?.[1] : undefined;
+  return isLoopback(urlHostname(url)) ? /:(\d+)\/*$/.exec(url)?.[1] : undefined;
 }
 
 /**
  * The protected context that has the address of a member of the command's cluster. The command line may
  * name another member, or the same one by another name.
  */
-async function protectedByMembers(inv: Invocation): Promise<string | undefined> {
+async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string | undefined> {
   const { env } = inv.program;
   if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
   const { endpoints } = await inv.client();
   const list = await inv.call(Cluster.memberList, { linearizable: false }).catch((error: unknown) => {
     // Without an answer, the cluster may be a protected one. A refusal is left to the command's own call.
-    if (isUnserved(error)) throw error;
+    if (isTimeoutOrUnavailable(error)) throw error;
     return undefined;
   });
   const urls = (list?.members ?? []).flatMap((m) => m.clientURLs);
@@ -69,20 +69,20 @@ async function protectedByMembers(inv: Invocation): Promise<string | undefined> 
   // A context does not mean the loopback address of another machine, or of a container.
   const reached = endpoints.map(loopbackPort);
   const isLocal = urls.some((url) => loopbackPort(url) !== undefined && reached.includes(loopbackPort(url)));
-  return protectedAt(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);
+  return protectedContextForEndpoints(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);
 }
 
 /**
  * The question to ask before the command continues; undefined when none is needed.
  * @throws CommandError when the cluster is protected and no user is present
  */
-export async function questionDue(inv: Invocation, { weight = 'usual', at, offline = false }: Question = {}): Promise<string | undefined> {
+export async function requiredConfirmationPrompt(inv: CommandInvocation, { weight = 'usual', at, offline = false }: ConfirmationOptions = {}): Promise<string | undefined> {
   inv.readEnvironment();
   const { flags, program } = inv;
   if (!flags.has('confirm') || flags.bool('yes')) return undefined;
   const named = async (): Promise<string | undefined> => {
-    if (at !== undefined) return protectedAt(at, program.env);
-    return protectedCluster(flags, program.env) ?? (offline ? undefined : await protectedByMembers(inv));
+    if (at !== undefined) return protectedContextForEndpoints(at, program.env);
+    return protectedContextForFlags(flags, program.env) ?? (offline ? undefined : await findProtectedByMemberUrls(inv));
   };
   const cluster = weight === 'small' ? undefined : await named();
   const somebody = process.stdin.isTTY === true && process.stderr.isTTY === true;
@@ -96,28 +96,28 @@ export async function questionDue(inv: Invocation, { weight = 'usual', at, offli
 }
 
 /** Whether the command may continue. `look` is called only if its result will be shown. */
-export async function mayProceed(inv: Invocation, look: () => Promise<Outlook>, about: Question = {}): Promise<boolean> {
+export async function confirmWithPreview(inv: CommandInvocation, look: () => Promise<ActionPreview>, about: ConfirmationOptions = {}): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
-  const question = dryRun ? undefined : await questionDue(inv, about);
+  const question = dryRun ? undefined : await requiredConfirmationPrompt(inv, about);
   if (!dryRun && question === undefined) return true;
   const { deed, items = [], more = 0 } = await look();
   const list = `${items.map((i) => `  ${i}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`;
   if (question === undefined) {
-    stdout(`would ${deed}\n${list}`);
+    writeStdout(`would ${deed}\n${list}`);
     return false;
   }
-  stderr(`This will ${deed}${list === '' ? '.' : ':'}\n${list}`);
-  return asked(question);
+  writeStderr(`This will ${deed}${list === '' ? '.' : ':'}\n${list}`);
+  return promptYesNo(question);
 }
 
-/** `mayProceed` for a command whose arguments already describe the change. */
-export const mayDo = (inv: Invocation, deed: string): Promise<boolean> => mayProceed(inv, () => Promise.resolve({ deed }));
+/** `confirmWithPreview` for a command whose arguments already describe the change. */
+export const confirmAction = (inv: CommandInvocation, deed: string): Promise<boolean> => confirmWithPreview(inv, () => Promise.resolve({ deed }));
 
 /**
  * Asks a question on the terminal; resolves with true only for a clear yes. Connections stay alive
  * meanwhile, however long somebody thinks.
  */
-export async function asked(question: string): Promise<boolean> {
-  stderr(`${question} [y/N] `);
+export async function promptYesNo(question: string): Promise<boolean> {
+  writeStderr(`${question} [y/N] `);
   return /^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? '');
 }

@@ -4,12 +4,12 @@
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileText } from '../../base/file-text.ts';
-import { placeFile } from '../../host/place-file.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { wholeFileName } from '../process/whole-file.ts';
-import { FlagError, Flags } from './flags.ts';
+import { decodeTextFile } from '../../base/file-text.ts';
+import { writeFileAtomically } from '../../host/place-file.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { resolveAtomicWriteTarget } from '../process/whole-file.ts';
+import { FlagError, ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 
 /** Largest file, in bytes; enough for thousands of contexts. */
@@ -49,7 +49,7 @@ export const contextFlags = [
   'max-request-bytes',
 ] as const;
 
-export interface Context {
+export interface CliContext {
   readonly name: string;
   /** Whether commands that change much ask first. */
   readonly protected: boolean;
@@ -57,15 +57,15 @@ export interface Context {
   readonly flags: ReadonlyMap<string, string>;
 }
 
-export interface Contexts {
+export interface CliContextsConfig {
   readonly current: string | undefined;
-  readonly all: ReadonlyMap<string, Context>;
+  readonly all: ReadonlyMap<string, CliContext>;
 }
 
-const none: Contexts = { current: undefined, all: new Map() };
+const none: CliContextsConfig = { current: undefined, all: new Map() };
 
 /** The user's XDG folder for settings, or for caches. Undefined without a home directory. */
-export function userFolder(env: NodeJS.ProcessEnv, kind: 'CONFIG' | 'CACHE'): string | undefined {
+export function xdgUserDirectory(env: NodeJS.ProcessEnv, kind: 'CONFIG' | 'CACHE'): string | undefined {
   const given = env[`XDG_${kind}_HOME`];
   // The specification says to ignore relative paths.
   if (given?.startsWith('/') === true) return join(given, 'tsetcd');
@@ -73,8 +73,8 @@ export function userFolder(env: NodeJS.ProcessEnv, kind: 'CONFIG' | 'CACHE'): st
   return home === undefined || home === '' ? undefined : join(home, kind === 'CONFIG' ? '.config' : '.cache', 'tsetcd');
 }
 
-export function contextsFile(env: NodeJS.ProcessEnv): string | undefined {
-  const folder = userFolder(env, 'CONFIG');
+export function contextsFilePath(env: NodeJS.ProcessEnv): string | undefined {
+  const folder = xdgUserDirectory(env, 'CONFIG');
   return folder === undefined ? undefined : join(folder, 'contexts.json');
 }
 
@@ -86,8 +86,8 @@ function isRecord(value: unknown): value is Record<string, unknown> {
  * @throws CommandError when the file is unreadable, or writable by other users: it may contain
  * commands to run
  */
-export function readContexts(env: NodeJS.ProcessEnv): Contexts {
-  const file = contextsFile(env);
+export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
+  const file = contextsFilePath(env);
   if (file === undefined) return none;
   const wrong = (why: string): CommandError => new CommandError(ExitCode.IO, `contexts: ${file}: ${why}`);
   let bytes: Uint8Array;
@@ -99,19 +99,19 @@ export function readContexts(env: NodeJS.ProcessEnv): Contexts {
     bytes = readFileSync(file);
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw new CommandError(ExitCode.IO, `contexts: ${ioText(error)}`);
+    throw new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
   }
   let whole: unknown;
   let text = '';
   try {
-    text = fileText(bytes);
+    text = decodeTextFile(bytes);
     whole = JSON.parse(text);
   } catch (error) {
     const inLine = (_: string, at: string): string => `in line ${text.slice(0, Number(at)).split('\n').length}`;
     throw wrong((error as Error).message.replace(/at position (\d+).*/, inLine));
   }
   if (!isRecord(whole) || !isRecord(whole['contexts'])) throw wrong('no file of contexts');
-  const all = new Map<string, Context>();
+  const all = new Map<string, CliContext>();
   for (const [name, value] of Object.entries(whole['contexts'])) {
     if (!isRecord(value)) throw wrong(`context ${JSON.stringify(name)} is no object`);
     const { protected: guarded = false, ...rest } = value;
@@ -153,12 +153,12 @@ function isHeld(fd: number, name: string, tryLock: (fd: number) => boolean): boo
  * lock.
  */
 async function lockContexts(file: string): Promise<() => void> {
-  const { tryLock } = await import('../../host/file-lock.ts');
+  const { tryLockFile } = await import('../../host/file-lock.ts');
   const name = `${file}.lock`;
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   for (const deadline = performance.now() + lockMsMax; performance.now() < deadline;) {
     const fd = openSync(name, 'a', 0o600);
-    if (isHeld(fd, name, tryLock))
+    if (isHeld(fd, name, tryLockFile))
       return () => {
         rmSync(name, { force: true });
         closeSync(fd);
@@ -174,8 +174,8 @@ async function lockContexts(file: string): Promise<() => void> {
  * contexts.
  * @throws CommandError
  */
-export async function changeContexts(env: NodeJS.ProcessEnv, change: (before: Contexts) => Contexts): Promise<Contexts> {
-  const file = contextsFile(env);
+export async function updateContextsFile(env: NodeJS.ProcessEnv, change: (before: CliContextsConfig) => CliContextsConfig): Promise<CliContextsConfig> {
+  const file = contextsFilePath(env);
   // Try the change first, so that a refused one creates no folder.
   change(readContexts(env));
   let release: (() => void) | undefined;
@@ -185,15 +185,15 @@ export async function changeContexts(env: NodeJS.ProcessEnv, change: (before: Co
     writeContexts(env, change(before));
     return before;
   } catch (error) {
-    throw error instanceof CommandError ? error : new CommandError(ExitCode.IO, `contexts: ${ioText(error)}`);
+    throw error instanceof CommandError ? error : new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
   } finally {
     release?.();
   }
 }
 
 /** Writes the file atomically, readable only by its owner. @throws CommandError */
-function writeContexts(env: NodeJS.ProcessEnv, { current, all }: Contexts): void {
-  const file = contextsFile(env);
+function writeContexts(env: NodeJS.ProcessEnv, { current, all }: CliContextsConfig): void {
+  const file = contextsFilePath(env);
   if (file === undefined) throw new CommandError(ExitCode.IO, 'contexts: neither HOME nor XDG_CONFIG_HOME says where to keep them');
   const contexts = Object.fromEntries(
     [...all.values()].map((c) => [c.name, { ...(c.protected ? { protected: true } : {}), ...Object.fromEntries(c.flags) }]),
@@ -201,14 +201,14 @@ function writeContexts(env: NodeJS.ProcessEnv, { current, all }: Contexts): void
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
     // Follow links: settings are often in a folder under version control.
-    placeFile(wholeFileName(file) ?? file, `${JSON.stringify({ current, contexts }, undefined, 2)}\n`);
+    writeFileAtomically(resolveAtomicWriteTarget(file) ?? file, `${JSON.stringify({ current, contexts }, undefined, 2)}\n`);
   } catch (error) {
-    throw new CommandError(ExitCode.IO, `contexts: ${ioText(error)}`);
+    throw new CommandError(ExitCode.IO, `contexts: ${formatIoError(error)}`);
   }
 }
 
 /** Flags that select the cluster. */
-const placeFlags = ['endpoints', 'discovery-srv'] as const;
+const clusterSelectionFlags = ['endpoints', 'discovery-srv'] as const;
 /**
  * Flags that identify the user. They must all come from one source, so that a password is not sent
  * to another cluster or for another user.
@@ -216,15 +216,15 @@ const placeFlags = ['endpoints', 'discovery-srv'] as const;
 const loginFlags = ['user', 'password', 'password-file', 'password-command', 'auth-jwt-token', 'cert', 'key'] as const;
 
 /** Parses the context's settings like a command line. @throws CommandError */
-function settingsOf(context: Context, globals: readonly FlagSpec[]): Flags {
-  const settings = new Flags(globals);
+function parseContextFlags(context: CliContext, globals: readonly FlagSpec[]): ParsedFlags {
+  const settings = new ParsedFlags(globals);
   for (const [name, value] of context.flags) {
     const spec = settings.specs.get(name);
     try {
       if (spec !== undefined) settings.set(spec, value);
     } catch (error) {
       if (!(error instanceof FlagError)) throw error;
-      throw badArgs(`context ${context.name}: ${error.message}`);
+      throw badArgsError(`context ${context.name}: ${error.message}`);
     }
   }
   return settings;
@@ -236,28 +236,28 @@ function settingsOf(context: Context, globals: readonly FlagSpec[]): Flags {
  * is not sent there.
  * @throws CommandError
  */
-export function applyContext(flags: Flags, globals: readonly FlagSpec[], env: NodeJS.ProcessEnv, say: (line: string) => void): void {
+export function applyContextToFlags(flags: ParsedFlags, globals: readonly FlagSpec[], env: NodeJS.ProcessEnv, say: (line: string) => void): void {
   const wanted = flags.given('context') ? flags.string('context') : (env['TSETCD_CONTEXT'] ?? '');
-  const ownPlace = placeFlags.some((name) => flags.given(name));
+  const ownPlace = clusterSelectionFlags.some((name) => flags.given(name));
   if (wanted === '' && ownPlace) return;
   const { current, all } = readContexts(env);
   const name = wanted === '' ? current : wanted;
   if (name === undefined) return;
   const context = all.get(name);
-  if (context === undefined) throw badArgs(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
-  const settings = settingsOf(context, globals);
+  if (context === undefined) throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
+  const settings = parseContextFlags(context, globals);
   const replaced = [...context.flags.keys()].filter((flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag));
   if (replaced.length > 0) say(`context ${name}: what was given replaces its ${replaced.map((flag) => `--${flag}`).join(', ')}\n`);
   const ownLogin = loginFlags.some((flag) => flags.given(flag));
   for (const flag of context.flags.keys()) {
-    const beside = (ownPlace && placeFlags.some((f) => f === flag)) || (ownLogin && loginFlags.some((f) => f === flag));
+    const beside = (ownPlace && clusterSelectionFlags.some((f) => f === flag)) || (ownLogin && loginFlags.some((f) => f === flag));
     if (!beside && !flags.given(flag)) flags.take(flag, settings);
   }
   flags.context = { name, protected: context.protected, keepsLogin: !ownPlace && !ownLogin, env };
 }
 
 /** An endpoint without its optional parts, for comparison. */
-const bare = (endpoint: string): string =>
+const normalizeEndpoint = (endpoint: string): string =>
   endpoint
     .trim()
     .replace(/^https?:\/\//, '')
@@ -269,17 +269,17 @@ const bare = (endpoint: string): string =>
  * protected context has the same endpoint. Undefined for unprotected ones.
  * @throws CommandError
  */
-export function protectedCluster(flags: Flags, env: NodeJS.ProcessEnv): string | undefined {
+export function protectedContextForFlags(flags: ParsedFlags, env: NodeJS.ProcessEnv): string | undefined {
   if (flags.context?.protected === true) return flags.context.name;
   if (flags.context !== undefined && !flags.given('endpoints')) return undefined;
-  return protectedAt(flags.strings('endpoints'), env);
+  return protectedContextForEndpoints(flags.strings('endpoints'), env);
 }
 
 /** The protected context that contains one of these endpoints. @throws CommandError */
-export function protectedAt(endpoints: readonly string[], env: NodeJS.ProcessEnv): string | undefined {
-  const asked = new Set(endpoints.map(bare));
+export function protectedContextForEndpoints(endpoints: readonly string[], env: NodeJS.ProcessEnv): string | undefined {
+  const asked = new Set(endpoints.map(normalizeEndpoint));
   for (const context of readContexts(env).all.values())
-    if (context.protected && (context.flags.get('endpoints') ?? '').split(',').some((endpoint) => asked.has(bare(endpoint))))
+    if (context.protected && (context.flags.get('endpoints') ?? '').split(',').some((endpoint) => asked.has(normalizeEndpoint(endpoint))))
       return context.name;
   return undefined;
 }

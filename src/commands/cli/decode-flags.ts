@@ -1,12 +1,12 @@
 /** `--decode` and its related flags, for all commands that show values. */
 import { readFileSync } from 'node:fs';
-import { markedEncoding } from '../../base/file-text.ts';
-import type { Decode, Decoded } from '../../decode/values.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { stderr } from '../process/output.ts';
-import { terminalText } from '../text/quote.ts';
-import type { Flags } from './flags.ts';
+import { detectUtf16Bom } from '../../base/file-text.ts';
+import type { ValueDecoder, DecodedValue } from '../../decode/values.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { writeStderr } from '../process/output.ts';
+import { escapeTextForTerminal } from '../text/quote.ts';
+import type { ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 
 export const decodeFlags: readonly FlagSpec[] = [
@@ -36,32 +36,32 @@ export const decodeFlags: readonly FlagSpec[] = [
 ];
 
 /** The decoder selected by the flags; undefined without one. @throws CommandError */
-export async function decodeOf(flags: Flags): Promise<Decode | undefined> {
+export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDecoder | undefined> {
   if (!decodeFlags.some(({ name }) => flags.given(name))) return undefined;
   const file = flags.string('proto-file');
   const form = flags.string('decode') || 'proto';
-  if (form === 'proto' && file === '') throw badArgs('--proto-file is needed to decode protobuf');
-  if (form !== 'proto' && file !== '') throw badArgs(`--proto-file goes with --decode=proto, not with ${form}`);
+  if (form === 'proto' && file === '') throw badArgsError('--proto-file is needed to decode protobuf');
+  if (form !== 'proto' && file !== '') throw badArgsError(`--proto-file goes with --decode=proto, not with ${form}`);
   // Import everything from one module: in the build, another module could have its own copy of the
   // error class.
-  const { decoderOf, forms, isForm, ProtoError } = await import('../../decode/values.ts');
-  if (!isForm(form)) throw new CommandError(ExitCode.BadFeature, `--decode knows no ${form}: give ${forms.join(', ')}`);
+  const { createValueDecoder, valueFormats, isValueFormat, ProtoSchemaError } = await import('../../decode/values.ts');
+  if (!isValueFormat(form)) throw new CommandError(ExitCode.BadFeature, `--decode knows no ${form}: give ${valueFormats.join(', ')}`);
   try {
     const bytes = file === '' ? new Uint8Array(0) : readFileSync(file);
-    const schema = new TextDecoder(markedEncoding(bytes) ?? 'utf-8').decode(bytes);
-    return decoderOf(form, { schema, type: flags.string('proto-type') || undefined });
+    const schema = new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
+    return createValueDecoder(form, { schema, type: flags.string('proto-type') || undefined });
   } catch (error) {
-    if (error instanceof ProtoError) throw badArgs(`${file}: ${error.message}`);
-    throw new CommandError(ExitCode.IO, ioText(error));
+    if (error instanceof ProtoSchemaError) throw badArgsError(`${file}: ${error.message}`);
+    throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }
 
 /**
- * Like `decodeOf`, for output. The function returns undefined for a value that cannot be decoded,
+ * Like `valueDecoderFromFlags`, for output. The function returns undefined for a value that cannot be decoded,
  * which is then shown as it is, and prints a hint the first time.
  */
-export async function shownDecoded(flags: Flags): Promise<((value: Uint8Array) => Decoded | undefined) | undefined> {
-  const decode = await decodeOf(flags);
+export async function displayDecoderFromFlags(flags: ParsedFlags): Promise<((value: Uint8Array) => DecodedValue | undefined) | undefined> {
+  const decode = await valueDecoderFromFlags(flags);
   if (decode === undefined) return undefined;
   let told = false;
   return (value) => {
@@ -70,7 +70,7 @@ export async function shownDecoded(flags: Flags): Promise<((value: Uint8Array) =
     try {
       return decode(value);
     } catch (error) {
-      if (!told) stderr(terminalText(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`));
+      if (!told) writeStderr(escapeTextForTerminal(`hint: what cannot be decoded is shown as it is: ${(error as Error).message}\n`));
       told = true;
       return undefined;
     }

@@ -1,30 +1,30 @@
 /** Reads the `ETCDCTL_*` variables. Each global flag has one; giving both is an error. */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { FlagError, type Flags } from './flags.ts';
-import { logLine } from '../process/log-line.ts';
+import { FlagError, type ParsedFlags } from './flags.ts';
+import { formatToolLogLine } from '../process/log-line.ts';
 import type { FlagSpec } from './spec.ts';
 
-export function variableOf(flag: string): string {
+export function envVariableForFlag(flag: string): string {
   return `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`;
 }
 
 /** Variables that are not flags, and are read elsewhere. */
-const others = new Set(['ETCDCTL_WATCH_KEY', 'ETCDCTL_WATCH_RANGE_END']);
+const nonFlagVariables = new Set(['ETCDCTL_WATCH_KEY', 'ETCDCTL_WATCH_RANGE_END']);
 
 /**
  * Sets flags from the environment, and warns of unknown variables.
  * @throws CommandError when a flag and its variable are both given, even with the same value
  */
-export function applyEnvironment(flags: Flags, inherited: readonly FlagSpec[], env: NodeJS.ProcessEnv, warn: (line: string) => void): void {
+export function applyEnvironmentToFlags(flags: ParsedFlags, inherited: readonly FlagSpec[], env: NodeJS.ProcessEnv, warn: (line: string) => void): void {
   const known = new Set<string>();
   for (const spec of inherited) {
-    const name = variableOf(spec.name);
+    const name = envVariableForFlag(spec.name);
     known.add(name);
     const value = env[name];
     if (value === undefined) continue;
     if (flags.given(spec.name)) {
       warn(
-        logLine(
+        formatToolLogLine(
           'fatal',
           'conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag))',
           {
@@ -44,6 +44,6 @@ export function applyEnvironment(flags: Flags, inherited: readonly FlagSpec[], e
     }
   }
   for (const [name, value] of Object.entries(env))
-    if (name.startsWith('ETCDCTL_') && !known.has(name) && !others.has(name))
-      warn(logLine('warn', 'unrecognized environment variable', { 'environment-variable': `${name}=${value}` }));
+    if (name.startsWith('ETCDCTL_') && !known.has(name) && !nonFlagVariables.has(name))
+      warn(formatToolLogLine('warn', 'unrecognized environment variable', { 'environment-variable': `${name}=${value}` }));
 }

@@ -1,14 +1,14 @@
 /** Explains an error in one line, with something to try. */
 import { Code, RpcError } from '../../api/status.ts';
-import { reasonOf } from '../../client/errors.ts';
+import { etcdErrorName } from '../../client/errors.ts';
 import { type CommandError, ExitCode } from '../process/exit.ts';
-import { nowhere } from './client-options.ts';
-import type { Invocation } from './invocation.ts';
-import { logLine } from '../process/log-line.ts';
-import { stderr } from '../process/output.ts';
+import { unresolvableEndpoint } from './client-options.ts';
+import type { CommandInvocation } from './invocation.ts';
+import { formatToolLogLine } from '../process/log-line.ts';
+import { writeStderr } from '../process/output.ts';
 import { usageHint } from './usage-hints.ts';
 
-const byReason: Readonly<Record<string, string>> = {
+const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
   noLeader: 'the cluster has no leader: check with `endpoint status --cluster` that a majority of members runs',
   userEmpty: 'authentication is on: give --user NAME:PASSWORD or a client certificate',
@@ -25,29 +25,29 @@ const byReason: Readonly<Record<string, string>> = {
 };
 
 /** The messages of an error and its causes, outermost first. */
-function chain(error: unknown): string {
+function formatCauseChain(error: unknown): string {
   const texts: string[] = [];
   for (let e: unknown = error; e instanceof Error && texts.length < 8; e = e.cause) texts.push(e.message);
   return texts.join(' | ');
 }
 
 /** Undefined when there is nothing to add. */
-export function explain(error: CommandError, inv: Invocation): string | undefined {
+export function explainError(error: CommandError, inv: CommandInvocation): string | undefined {
   const cause = error.cause;
   // Errors of the offline tools have their own hints.
   if (cause instanceof Error && 'hint' in cause) return typeof cause.hint === 'string' ? cause.hint : undefined;
   if (error.exit === ExitCode.BadArgs) return usageHint(error.message, { command: inv.path.spec.name, args: inv.args });
   if (!(cause instanceof RpcError)) return undefined;
-  const reason = byReason[reasonOf(cause.status)];
+  const reason = hintsByReason[etcdErrorName(cause.status)];
   if (reason !== undefined) return reason;
   const endpoints = inv.flags.has('endpoints') ? inv.flags.strings('endpoints') : [];
-  const why = unreachable(cause, endpoints.join(', '), inv.commandTimeoutMs);
-  const mistake = inv.showsHints ? endpoints.map(endpointMistake).find((text) => text !== undefined) : undefined;
+  const why = describeUnreachable(cause, endpoints.join(', '), inv.commandTimeoutMs);
+  const mistake = inv.showsHints ? endpoints.map(diagnoseEndpointTypo).find((text) => text !== undefined) : undefined;
   return why === undefined || mistake === undefined ? why : `${why}\nhint: ${mistake}`;
 }
 
 /** What is probably wrong with an endpoint that did not answer; undefined if it looks right. */
-export function endpointMistake(endpoint: string): string | undefined {
+export function diagnoseEndpointTypo(endpoint: string): string | undefined {
   const text = endpoint.trim();
   if (text === '' || text.startsWith('unix')) return undefined;
   if (/[\s;]/.test(text)) return 'separate endpoints with commas: --endpoints=A,B';
@@ -63,11 +63,11 @@ export function endpointMistake(endpoint: string): string | undefined {
  * Why a call got no answer: which endpoint could not be reached, and for what reason. Undefined if
  * there was an answer.
  */
-function unreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
-  const seen = chain(cause);
-  if (seen.includes(nowhere.replace(/:.*/, ''))) return 'an endpoint is empty: see --endpoints or ETCDCTL_ENDPOINTS';
+function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
+  const seen = formatCauseChain(cause);
+  if (seen.includes(unresolvableEndpoint.replace(/:.*/, ''))) return 'an endpoint is empty: see --endpoints or ETCDCTL_ENDPOINTS';
   if (/ECONNREFUSED/.test(seen))
-    return `nobody listens at ${refused(seen, endpoints)}: is the member running, and is this its client port?`;
+    return `nobody listens at ${describeRefusedEndpoints(seen, endpoints)}: is the member running, and is this its client port?`;
   if (/ENOTFOUND|EAI_AGAIN/.test(seen)) return `the name in ${endpoints} is not known to DNS`;
   if (/EHOSTUNREACH|ENETUNREACH/.test(seen)) return `no route to ${endpoints}`;
   if (/CERT_HAS_EXPIRED|certificate has expired/i.test(seen)) return `the certificate of ${endpoints} has expired`;
@@ -94,7 +94,7 @@ function unreachable(cause: RpcError, endpoints: string, timeoutMs: number): str
  * several endpoints, only those that refused are named, since others may have failed for another
  * reason.
  */
-function refused(seen: string, endpoints: string): string {
+function describeRefusedEndpoints(seen: string, endpoints: string): string {
   const addresses = new Set(Array.from(seen.matchAll(/ECONNREFUSED ([^\s"|,]+:\d+)/g), ([, address]) => address));
   return endpoints.includes(', ') && addresses.size > 0 ? [...addresses].join(', ') : endpoints;
 }
@@ -103,11 +103,11 @@ function refused(seen: string, endpoints: string): string {
  * Prints one line that names the unreachable endpoint and the reason; nothing if the server
  * answered. Under etcd's names, this is the log line that etcdctl writes.
  */
-export function tellUnreachable(cause: unknown, inv: Invocation, endpoint?: string): void {
-  if (!(cause instanceof RpcError) || reasonOf(cause.status) === 'noLeader') return;
+export function reportUnreachableEndpoint(cause: unknown, inv: CommandInvocation, endpoint?: string): void {
+  if (!(cause instanceof RpcError) || etcdErrorName(cause.status) === 'noLeader') return;
   const endpoints = endpoint ?? (inv.flags.has('endpoints') ? inv.flags.strings('endpoints').join(', ') : '');
-  const why = unreachable(cause, endpoints, inv.commandTimeoutMs);
+  const why = describeUnreachable(cause, endpoints, inv.commandTimeoutMs);
   if (why === undefined) return;
-  if (inv.isTsetcd) stderr(`hint: ${why}\n`);
-  else stderr(logLine('warn', 'retrying of unary invoker failed', { target: endpoints, error: chain(cause) }));
+  if (inv.isTsetcd) writeStderr(`hint: ${why}\n`);
+  else writeStderr(formatToolLogLine('warn', 'retrying of unary invoker failed', { target: endpoints, error: formatCauseChain(cause) }));
 }

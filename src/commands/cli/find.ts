@@ -3,7 +3,7 @@
  * before the name.
  */
 import { editDistance } from '../../base/edit-distance.ts';
-import { Flags } from './flags.ts';
+import { ParsedFlags } from './flags.ts';
 import type { CommandPath, CommandSpec, FlagSpec } from './spec.ts';
 
 export class UnknownCommand extends Error {
@@ -25,7 +25,7 @@ const helpFlag = (spec: CommandSpec, program: string): FlagSpec => ({
 });
 
 /** All flags that are valid for a command. */
-export function flagsAt(path: CommandPath, globals: readonly FlagSpec[], program: string): FlagSpec[] {
+export function flagsForCommand(path: CommandPath, globals: readonly FlagSpec[], program: string): FlagSpec[] {
   const own = path.spec.flags ?? [];
   const persistent = [...path.parents, path.spec].flatMap((s) => s.persistentFlags ?? []);
   const local = [...own, ...persistent];
@@ -41,7 +41,7 @@ interface Lookup {
 }
 
 /** The words that are not flags, in order. */
-function words(argv: readonly string[], flags: readonly FlagSpec[]): string[] {
+function positionalWords(argv: readonly string[], flags: readonly FlagSpec[]): string[] {
   const out: string[] = [];
   walk(argv, flags, (word) => {
     out.push(word);
@@ -58,9 +58,9 @@ function walk(argv: readonly string[], flags: readonly FlagSpec[], found: (word:
   for (let i = 0; i < argv.length; i++) {
     const s = argv[i] ?? '';
     if (s === '--') return -1;
-    const long = s.startsWith('--') && !s.includes('=') && !Flags.takesNoValue(flags.find((f) => f.name === s.slice(2)));
+    const long = s.startsWith('--') && !s.includes('=') && !ParsedFlags.takesNoValue(flags.find((f) => f.name === s.slice(2)));
     const short =
-      s.startsWith('-') && !s.includes('=') && s.length === 2 && !Flags.takesNoValue(flags.find((f) => f.short === s.charAt(1)));
+      s.startsWith('-') && !s.includes('=') && s.length === 2 && !ParsedFlags.takesNoValue(flags.find((f) => f.short === s.charAt(1)));
     if (long || short) i++;
     else if (s !== '' && !s.startsWith('-') && found(s)) return i;
   }
@@ -72,25 +72,25 @@ export function findCommand(root: CommandSpec, argv: readonly string[], lookup: 
   let path: CommandPath = { spec: root, parents: [] };
   let rest = argv;
   for (;;) {
-    const flags = flagsAt(path, lookup.globals, lookup.program);
-    const [word] = words(rest, flags);
+    const flags = flagsForCommand(path, lookup.globals, lookup.program);
+    const [word] = positionalWords(rest, flags);
     if (word === undefined) break;
-    const next = childNamed(path.spec, word);
+    const next = findSubcommand(path.spec, word);
     if (next === undefined) break;
     const at = walk(rest, flags, (w) => w === word);
     if (at >= 0) rest = rest.filter((_, i) => i !== at);
     path = { spec: next, parents: [...path.parents, path.spec] };
   }
   if (path.parents.length === 0) {
-    const [word] = words(rest, flagsAt(path, lookup.globals, lookup.program));
+    const [word] = positionalWords(rest, flagsForCommand(path, lookup.globals, lookup.program));
     if (word !== undefined)
-      throw new UnknownCommand(`unknown command "${word}" for "${lookup.program.replace(/ util$/, '')}"`, word, suggestions(root, word));
+      throw new UnknownCommand(`unknown command "${word}" for "${lookup.program.replace(/ util$/, '')}"`, word, suggestCommandNames(root, word));
   }
   return { path, argv: rest };
 }
 
 /** The subcommand with this name, or the only one that begins with it. */
-export function childNamed(spec: CommandSpec, word: string): CommandSpec | undefined {
+export function findSubcommand(spec: CommandSpec, word: string): CommandSpec | undefined {
   const children = spec.commands ?? [];
   const exact = children.find((c) => c.name === word);
   if (exact !== undefined) return exact;
@@ -103,7 +103,7 @@ export function childNamed(spec: CommandSpec, word: string): CommandSpec | undef
 }
 
 /** Command names similar to the typed one. */
-export function suggestions(spec: CommandSpec, typed: string): string[] {
+export function suggestCommandNames(spec: CommandSpec, typed: string): string[] {
   const wanted = typed.toLowerCase();
   return (spec.commands ?? [])
     .filter((c) => c.hidden !== true && (editDistance(wanted, c.name.toLowerCase()) <= 2 || c.name.toLowerCase().startsWith(wanted)))

@@ -1,7 +1,7 @@
 /**
  * Parses flags like etcd's tools: their position, the notation of values, and the error messages.
  */
-import { counter, NumberError, parseBool, parseDuration, parseInt64, parseSeconds, parseUint64 } from '../text/go-numbers.ts';
+import { counter, NumberParseError, parseBool, parseDuration, parseInt64, parseSeconds, parseUint64 } from '../text/go-numbers.ts';
 import { quote } from '../text/quote.ts';
 import type { FlagSpec, FlagType } from './spec.ts';
 
@@ -9,11 +9,11 @@ import type { FlagSpec, FlagType } from './spec.ts';
 export class FlagError extends Error {}
 
 /** `--help` or `-h` was given, and the command has no flag of that name. */
-export class HelpWanted extends Error {}
+export class HelpRequested extends Error {}
 
 type Value = boolean | string | readonly string[] | bigint | number;
 
-const zeros: Readonly<Record<FlagType, string>> = {
+const zeroValues: Readonly<Record<FlagType, string>> = {
   bool: 'false',
   string: '',
   strings: '',
@@ -50,7 +50,7 @@ function parseList(text: string): string[] {
   for (;;) {
     const quoted = /^"((?:[^"]|"")*)"(?=,|$)/.exec(rest);
     const item = quoted === null ? (/^[^,]*/.exec(rest)?.[0] ?? '') : quoted[0];
-    if (quoted === null && item.includes('"')) throw new NumberError('parse error on line 1, column 1: bare " in non-quoted-field');
+    if (quoted === null && item.includes('"')) throw new NumberParseError('parse error on line 1, column 1: bare " in non-quoted-field');
     out.push(quoted === null ? item : (quoted[1] ?? '').replaceAll('""', '"'));
     if (item.length === rest.length) return out;
     rest = rest.slice(item.length + 1);
@@ -70,7 +70,7 @@ export interface AppliedContext {
 }
 
 /** The values of a command's flags: the given ones, otherwise defaults. */
-export class Flags {
+export class ParsedFlags {
   readonly specs: ReadonlyMap<string, FlagSpec>;
   readonly #short = new Map<string, FlagSpec>();
   readonly #values = new Map<string, Value>();
@@ -106,21 +106,21 @@ export class Flags {
         this.argsBeforeDash = this.args.length;
         this.args.push(...rest);
         break;
-      } else if (s.startsWith('--')) this.#long(s, rest);
-      else this.#shorts(s.slice(1), rest);
+      } else if (s.startsWith('--')) this.#parseLongFlag(s, rest);
+      else this.#parseShortFlags(s.slice(1), rest);
     }
-    if (this.given('help') && this.bool('help')) throw new HelpWanted();
+    if (this.given('help') && this.bool('help')) throw new HelpRequested();
   }
 
-  #long(s: string, rest: string[]): void {
+  #parseLongFlag(s: string, rest: string[]): void {
     const body = s.slice(2);
     if (body.startsWith('-') || body.startsWith('=')) throw new FlagError(`bad flag syntax: ${s}`);
     const cut = body.indexOf('=');
     const name = cut < 0 ? body : body.slice(0, cut);
     const spec = this.specs.get(name);
-    if (spec === undefined) throw name === 'help' ? new HelpWanted() : new FlagError(`unknown flag: --${name}`);
+    if (spec === undefined) throw name === 'help' ? new HelpRequested() : new FlagError(`unknown flag: --${name}`);
     if (cut >= 0) this.set(spec, body.slice(cut + 1));
-    else if (Flags.takesNoValue(spec)) this.set(spec, 'true');
+    else if (ParsedFlags.takesNoValue(spec)) this.set(spec, 'true');
     else {
       const value = rest.shift();
       if (value === undefined) throw new FlagError(`flag needs an argument: ${s}`);
@@ -128,13 +128,13 @@ export class Flags {
     }
   }
 
-  #shorts(letters: string, rest: string[]): void {
+  #parseShortFlags(letters: string, rest: string[]): void {
     for (let left = letters; left !== '';) {
       const letter = left.charAt(0);
       const spec = this.#short.get(letter);
-      if (spec === undefined) throw letter === 'h' ? new HelpWanted() : new FlagError(`unknown shorthand flag: '${letter}' in -${left}`);
+      if (spec === undefined) throw letter === 'h' ? new HelpRequested() : new FlagError(`unknown shorthand flag: '${letter}' in -${left}`);
       if (left.length > 2 && left.charAt(1) === '=') return this.set(spec, left.slice(2));
-      if (Flags.takesNoValue(spec)) {
+      if (ParsedFlags.takesNoValue(spec)) {
         this.set(spec, 'true');
         left = left.slice(1);
         continue;
@@ -152,7 +152,7 @@ export class Flags {
     try {
       value = parseValue(spec.type, text);
     } catch (error) {
-      if (!(error instanceof NumberError)) throw error;
+      if (!(error instanceof NumberParseError)) throw error;
       const name = spec.short === undefined ? `--${spec.name}` : `-${spec.short}, --${spec.name}`;
       throw new FlagError(`invalid argument ${quote(text)} for ${quote(name)} flag: ${error.message}`);
     }
@@ -164,7 +164,7 @@ export class Flags {
   }
 
   /** Copies a flag's value from another set, if it was given there. */
-  take(name: string, from: Flags): void {
+  take(name: string, from: ParsedFlags): void {
     const value = from.#values.get(name);
     if (!from.given(name) || value === undefined) return;
     this.#values.set(name, value);
@@ -190,7 +190,7 @@ export class Flags {
     if (known !== undefined) return known;
     const spec = this.specs.get(name);
     if (spec === undefined) throw new TypeError(`no flag ${name}`);
-    const value = parseValue(spec.type, spec.default ?? zeros[spec.type]);
+    const value = parseValue(spec.type, spec.default ?? zeroValues[spec.type]);
     this.#values.set(name, value);
     return value;
   }

@@ -34,10 +34,10 @@ export const globalFlags: readonly FlagSpec[] = [
 ];
 
 /** All output formats, including those that etcdctl does not have. */
-const ownFormats = ['simple', 'json', 'fields', 'table', 'protobuf', 'csv', 'grid', 'jsonl', 'yaml'];
+const allOutputFormats = ['simple', 'json', 'fields', 'table', 'protobuf', 'csv', 'grid', 'jsonl', 'yaml'];
 
 /** Flags that only tsetcd has; refused under etcd's names. */
-const ownGlobalFlags: readonly FlagSpec[] = [
+const tsetcdOnlyGlobalFlags: readonly FlagSpec[] = [
   {
     name: 'context',
     type: 'string',
@@ -91,14 +91,14 @@ const ownGlobalFlags: readonly FlagSpec[] = [
 export const allGlobalFlags: readonly FlagSpec[] = [
   ...globalFlags.map((flag) =>
     flag.name === 'write-out'
-      ? { ...flag, usage: 'output format: fields, json, protobuf, simple or table; also csv, grid, jsonl or yaml', complete: ownFormats }
+      ? { ...flag, usage: 'output format: fields, json, protobuf, simple or table; also csv, grid, jsonl or yaml', complete: allOutputFormats }
       : flag,
   ),
-  ...ownGlobalFlags,
+  ...tsetcdOnlyGlobalFlags,
 ];
 
 /** A flag of reading commands. */
-export const consistency: FlagSpec = {
+export const consistencyFlag: FlagSpec = {
   name: 'consistency',
   type: 'string',
   default: 'l',

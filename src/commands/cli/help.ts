@@ -1,8 +1,8 @@
 /** Creates help texts with commander, from the tree of commands. */
 import { Command, Help, Option } from 'commander';
-import { variableOf } from './environment.ts';
-import type { Program } from './invocation.ts';
-import { pathText, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
+import { envVariableForFlag } from './environment.ts';
+import type { CliProgram } from './invocation.ts';
+import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
 
 /** Line width of help texts. */
 const width = 100;
@@ -17,13 +17,13 @@ const typeWords: Readonly<Record<string, string>> = {
   bool: '',
 };
 
-function optionOf(flag: FlagSpec, withVariable: boolean): Option {
+function toCommanderOption(flag: FlagSpec, withVariable: boolean): Option {
   const value = flag.type === 'bool' ? '' : ` <${flag.value ?? typeWords[flag.type] ?? 'value'}>`;
   const option = new Option(`${flag.short === undefined ? '' : `-${flag.short}, `}--${flag.name}${value}`, flag.usage);
   const notes = [];
   if (flag.default !== undefined && flag.default !== '' && !(flag.type === 'bool' && flag.default === 'false'))
     notes.push(`default: ${flag.type === 'string' ? JSON.stringify(flag.default) : flag.default}`);
-  if (withVariable) notes.push(`env: ${variableOf(flag.name)}`);
+  if (withVariable) notes.push(`env: ${envVariableForFlag(flag.name)}`);
   if (notes.length > 0) option.description += ` (${notes.join(', ')})`;
   return option;
 }
@@ -43,13 +43,13 @@ class TreeHelp extends Help {
  * Converts commands to commander's format: names, arguments, flags and summaries. Commander does
  * not parse the command line.
  */
-export function commanderTree(program: Pick<Program, 'name'>, spec: CommandSpec, name: string): Command {
+export function toCommanderCommand(program: Pick<CliProgram, 'name'>, spec: CommandSpec, name: string): Command {
   const command = new Command(name).summary(spec.summary).description([spec.summary, ...(spec.about ?? [])].join('\n\n'));
   command.helpOption(false).helpCommand(false);
   command.createHelp = () => new TreeHelp();
-  command.usage(usageOf(spec)).optionsGroup('Flags:').commandsGroup('Available Commands:');
-  for (const flag of spec.flags ?? []) command.addOption(optionOf(flag, false));
-  for (const flag of spec.persistentFlags ?? []) command.addOption(optionOf(flag, true));
+  command.usage(formatUsage(spec)).optionsGroup('Flags:').commandsGroup('Available Commands:');
+  for (const flag of spec.flags ?? []) command.addOption(toCommanderOption(flag, false));
+  for (const flag of spec.persistentFlags ?? []) command.addOption(toCommanderOption(flag, true));
   command.addOption(new Option('-h, --help', `help for ${spec.name === '' ? program.name : spec.name}`));
   for (const child of spec.commands ?? []) {
     if (child.hidden === true) continue;
@@ -61,36 +61,36 @@ export function commanderTree(program: Pick<Program, 'name'>, spec: CommandSpec,
   return command;
 }
 
-function usageOf(spec: CommandSpec): string {
+function formatUsage(spec: CommandSpec): string {
   if (spec.commands !== undefined) return '[command]';
   const flags = spec.rawArgs === true ? '' : ' [flags]';
   return `${spec.args === undefined || spec.args === '' ? '' : spec.args}${flags}`.trim();
 }
 
 /** The help text. `help`: complete; `usage`: the short form after a mistake. */
-export function helpText(program: Program, path: CommandPath, what: 'help' | 'usage'): string {
-  const command = commanderTree(program, path.spec, pathText(program.name, path));
+export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 'help' | 'usage'): string {
+  const command = toCommanderCommand(program, path.spec, formatCommandPath(program.name, path));
   const inherited = path.parents.flatMap((p) => p.persistentFlags ?? []);
-  for (const flag of inherited) command.addOption(optionOf(flag, true).helpGroup('Flags of the group:'));
-  if (isUtil(program)) for (const flag of program.globals) command.addOption(optionOf(flag, false).helpGroup('Global flags:'));
+  for (const flag of inherited) command.addOption(toCommanderOption(flag, true).helpGroup('Flags of the group:'));
+  if (isUtil(program)) for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
   if (what === 'usage') command.description('');
   const body = command.helpInformation().trimEnd();
   const examples = what === 'help' ? examplesText(program, path.spec) : '';
   const more =
     path.spec.commands === undefined
       ? ''
-      : `Use "${pathText(program.name, path)} [command] --help" for more information about a command.\n`;
+      : `Use "${formatCommandPath(program.name, path)} [command] --help" for more information about a command.\n`;
   const pointer = isUtil(program)
     ? ''
     : `Use "${program.name} options" for a list of global command-line options (applies to all commands).\n`;
   return `${body}\n${examples}\n${more}${pointer}`;
 }
 
-function isUtil(program: Pick<Program, 'globals'>): boolean {
+function isUtil(program: Pick<CliProgram, 'globals'>): boolean {
   return !program.globals.some((f) => f.name === 'endpoints');
 }
 
-function examplesText(program: Pick<Program, 'name'>, spec: CommandSpec): string {
+function examplesText(program: Pick<CliProgram, 'name'>, spec: CommandSpec): string {
   if (spec.examples === undefined) return '';
   // The name of the program already ends with `util`, or is `etcdutl`.
   const commandOf = (command: string): string => command.replace(/^util /, '');
@@ -98,15 +98,15 @@ function examplesText(program: Pick<Program, 'name'>, spec: CommandSpec): string
 }
 
 /** Lists flags with their environment variables. */
-export function flagsText(flags: readonly FlagSpec[]): string {
+export function formatFlagsHelp(flags: readonly FlagSpec[]): string {
   const command = new Command().helpOption(false);
-  for (const flag of flags) command.addOption(optionOf(flag, flag.tsetcdOnly !== true));
+  for (const flag of flags) command.addOption(toCommanderOption(flag, flag.tsetcdOnly !== true));
   const help = new TreeHelp();
   const termWidth = help.padWidth(command, help);
   return command.options.map((o) => `${help.formatItem(help.optionTerm(o), termWidth, help.optionDescription(o), help)}\n`).join('');
 }
 
-export function exitCodesText(): string {
+export function formatExitCodesHelp(): string {
   const rows: readonly (readonly [string, string])[] = [
     ['0', 'success'],
     ['1', 'an error of the server, a time-out, an unhealthy endpoint, or a flag that is not understood'],

@@ -4,24 +4,24 @@
  */
 import { isatty } from 'node:tty';
 import type { MethodDef } from '../../api/gen/methods.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import type { Kind, Kinds } from '../printers/kinds.ts';
+import type { ResponseKind, ResponsesByKind } from '../printers/kinds.ts';
 import type { Printer } from '../printers/printer.ts';
-import { applyEnvironment, variableOf } from './environment.ts';
-import { clientOptions } from './client-options.ts';
-import { applyContext } from './contexts.ts';
+import { applyEnvironmentToFlags, envVariableForFlag } from './environment.ts';
+import { clientOptionsFromFlags } from './client-options.ts';
+import { applyContextToFlags } from './contexts.ts';
 import { choosePrinter } from './output-flags.ts';
-import { rpcFailure } from './rpc-failure.ts';
-import type { Flags } from './flags.ts';
-import { badArgs } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
-import { page, pagerOf } from '../process/pager.ts';
+import { rpcErrorToCommandError } from './rpc-failure.ts';
+import type { ParsedFlags } from './flags.ts';
+import { badArgsError } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
 import type { CommandPath, CommandSpec, FlagSpec } from './spec.ts';
-import { toBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../text/quote.ts';
 
-export interface Program {
+export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
   readonly name: string;
   readonly root: CommandSpec;
@@ -36,7 +36,7 @@ export interface Program {
    * Set inside `tsetcd shell`: its lines use the shell's connection and global flags, unless they
    * give their own.
    */
-  readonly shell?: { readonly client: Client; readonly flags: Flags };
+  readonly shell?: { readonly client: Client; readonly flags: ParsedFlags };
 }
 
 /**
@@ -59,10 +59,10 @@ const connectionFlags: readonly (readonly string[])[] = [
   ['context'],
 ];
 
-export class Invocation {
-  readonly program: Program;
+export class CommandInvocation {
+  readonly program: CliProgram;
   readonly path: CommandPath;
-  readonly flags: Flags;
+  readonly flags: ParsedFlags;
   /** Positional arguments. */
   readonly args: readonly string[];
   #settled = false;
@@ -71,7 +71,7 @@ export class Invocation {
   #client: Client | undefined;
   #printer: Printer | undefined;
 
-  constructor(program: Program, path: CommandPath, flags: Flags) {
+  constructor(program: CliProgram, path: CommandPath, flags: ParsedFlags) {
     this.program = program;
     this.path = path;
     this.flags = flags;
@@ -108,18 +108,18 @@ export class Invocation {
     const { env } = this.program;
     const shell = this.#shell;
     if (shell === undefined) {
-      applyEnvironment(this.flags, inherited, env, stderr);
-      this.#takeContext();
+      applyEnvironmentToFlags(this.flags, inherited, env, writeStderr);
+      this.#applyContext();
     } else {
       // The shell has already read the variables and reported problems.
-      const variables = group.map((spec) => variableOf(spec.name));
-      applyEnvironment(this.flags, group, Object.fromEntries(variables.map((name) => [name, env[name]])), stderr);
+      const variables = group.map((spec) => envVariableForFlag(spec.name));
+      applyEnvironmentToFlags(this.flags, group, Object.fromEntries(variables.map((name) => [name, env[name]])), writeStderr);
       this.#inherit(shell.flags);
     }
     if (this.flags.bool('debug'))
       for (const spec of [...inherited].sort((a, b) => (a.name < b.name ? -1 : 1)))
-        stderr(
-          `${variableOf(spec.name)}=${spec.type === 'strings' ? `[${this.flags.strings(spec.name).join(' ')}]` : this.#flagText(spec)}\n`,
+        writeStderr(
+          `${envVariableForFlag(spec.name)}=${spec.type === 'strings' ? `[${this.flags.strings(spec.name).join(' ')}]` : this.#flagText(spec)}\n`,
         );
   }
 
@@ -127,22 +127,22 @@ export class Invocation {
    * The surrounding shell. Undefined for a line that names a context, since it uses nothing of the
    * shell.
    */
-  get #shell(): Program['shell'] {
+  get #shell(): CliProgram['shell'] {
     return this.#own.includes('context') ? undefined : this.program.shell;
   }
 
-  #takeContext(): void {
+  #applyContext(): void {
     if (!this.flags.has('context')) return;
     // A context that is named explicitly applies in scripts, too. The current one does not, since
     // many scripts do not know of contexts.
     const named = this.flags.given('context') || (this.program.env['TSETCD_CONTEXT'] ?? '') !== '';
-    applyContext(this.flags, this.program.globals, this.program.env, (line) => {
-      if (named || process.stderr.isTTY === true) stderr(line);
+    applyContextToFlags(this.flags, this.program.globals, this.program.env, (line) => {
+      if (named || process.stderr.isTTY === true) writeStderr(line);
     });
   }
 
   /** Copies the shell's global flags that the line does not give. */
-  #inherit(from: Flags): void {
+  #inherit(from: ParsedFlags): void {
     for (const { name } of this.program.globals) {
       const together = connectionFlags.find((row) => row.includes(name)) ?? [name];
       if (!this.#own.some((given) => together.includes(given))) this.flags.take(name, from);
@@ -170,7 +170,7 @@ export class Invocation {
   /** The only argument. @throws CommandError with this text when there is none, or several */
   onlyArg(usage: string): string {
     const [arg] = this.args;
-    if (this.args.length !== 1 || arg === undefined) throw badArgs(usage);
+    if (this.args.length !== 1 || arg === undefined) throw badArgsError(usage);
     return arg;
   }
 
@@ -183,7 +183,7 @@ export class Invocation {
         await this.printer();
         return (this.#client = shell.client);
       }
-      const options = await clientOptions(this.flags);
+      const options = await clientOptionsFromFlags(this.flags);
       // Check the output format before anything is sent.
       await this.printer();
       this.#client = await this.within(new Client(options));
@@ -194,7 +194,7 @@ export class Invocation {
 
   /** The prefix of `--namespace`; empty without one. Call `readEnvironment` first. */
   get namespace(): Uint8Array {
-    return toBytes(this.flags.has('namespace') ? this.flags.string('namespace') : '');
+    return argumentToBytes(this.flags.has('namespace') ? this.flags.string('namespace') : '');
   }
 
   /** Applies `--namespace` to a client. */
@@ -223,14 +223,14 @@ export class Invocation {
   /** Prints a possibly long text; on a terminal, through the pager. */
   page(text: string): void {
     const { env } = this.program;
-    page(text, pagerOf({ env, wanted: this.isTsetcd && !this.flags.bool('no-pager') && this.program.shell === undefined }), env);
+    printWithPager(text, resolvePagerCommand({ env, wanted: this.isTsetcd && !this.flags.bool('no-pager') && this.program.shell === undefined }), env);
   }
 
   /**
    * Prints an answer in the selected format. Call `client` or `printer` first.
    * @throws CommandError when the format does not support this kind of answer
    */
-  print<K extends Kind>(kind: K, value: Kinds[K]): void {
+  print<K extends ResponseKind>(kind: K, value: ResponsesByKind[K]): void {
     if (this.#printer === undefined) throw new TypeError('no printer yet');
     this.#printer.print(kind, value);
   }
@@ -245,7 +245,7 @@ export class Invocation {
     try {
       await client.connection.login(this.flags.duration('dial-timeout') + this.commandTimeoutMs);
     } catch (error) {
-      throw rpcFailure(error, 2);
+      throw rpcErrorToCommandError(error, 2);
     }
   }
 
@@ -257,14 +257,14 @@ export class Invocation {
   /** Sends a call with `--command-timeout`. @throws CommandError with exit code 1 */
   async call<Req, Res>(
     method: MethodDef<Req, Res>,
-    request: Init<Req>,
+    request: MessageInit<Req>,
     options: CallOptions & { readonly exit?: number } = {},
   ): Promise<Res> {
     const client = await this.client();
     try {
       return await client.call(method, request, { timeoutMs: this.commandTimeoutMs, ...options });
     } catch (error) {
-      throw rpcFailure(error, options.exit);
+      throw rpcErrorToCommandError(error, options.exit);
     }
   }
 }

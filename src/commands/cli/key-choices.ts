@@ -2,15 +2,15 @@
 import { KV } from '../../api/gen/methods.ts';
 import { prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { CommandError } from '../process/exit.ts';
-import { toBytes } from '../text/quote.ts';
-import type { Invocation } from './invocation.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import type { CommandInvocation } from './invocation.ts';
 
 /** Maximum number of keys that are offered. */
 const keysMax = 100;
 
 /** The first keys with a prefix; none if the server refuses or does not answer within `timeoutMs`. */
-export async function keysStartingWith(inv: Invocation, prefix: string, timeoutMs = 1000): Promise<string[]> {
-  const key = prefix === '' ? new Uint8Array(1) : toBytes(prefix);
+export async function fetchKeyCompletions(inv: CommandInvocation, prefix: string, timeoutMs = 1000): Promise<string[]> {
+  const key = prefix === '' ? new Uint8Array(1) : argumentToBytes(prefix);
   const rangeEnd = prefix === '' ? key : prefixEnd(key);
   try {
     const { kvs } = await inv.call(KV.range, { key, rangeEnd, keysOnly: true, limit: keysMax, serializable: true }, { timeoutMs });

@@ -9,13 +9,13 @@ const historyLines = 1000;
 /** With this mode on, terminals put marks around pasted text. */
 const bracketedPaste = { on: '\x1b[?2004h', off: '\x1b[?2004l', start: '\x1b[200~', end: '\x1b[201~' } as const;
 
-export type Input =
+export type LineEditorInput =
   | { readonly kind: 'line'; readonly text: string; readonly pasted: boolean }
   /** Ctrl-C and Ctrl-D. */
   | { readonly kind: 'interrupt' | 'end' };
 
 /** Finds the texts that may replace `word`, which is the end of the line. */
-export type Complete = (line: string) => Promise<{ readonly word: string; readonly choices: readonly string[] }>;
+export type LineCompleter = (line: string) => Promise<{ readonly word: string; readonly choices: readonly string[] }>;
 
 /**
  * When several keys arrive at once, as in a paste or over a slow connection, readline turns
@@ -31,13 +31,13 @@ function insertAtCursor(readline: Interface): void {
 
 class LineEditor {
   #readline: Interface | undefined;
-  #typedAhead: Input[] = [];
+  #typedAhead: LineEditorInput[] = [];
   #wake: (() => void) | undefined;
-  #complete: Complete | undefined;
+  #complete: LineCompleter | undefined;
   #state: 'released' | 'typing' | 'pasting' = 'released';
 
   /** Shows the prompt and waits for a line. The editor keeps the terminal until `release`. */
-  async read(prompt: string, complete?: Complete): Promise<Input> {
+  async read(prompt: string, complete?: LineCompleter): Promise<LineEditorInput> {
     this.#complete = complete;
     // Ctrl-D has closed the interface, perhaps behind lines that are still waiting.
     if (this.#readline !== undefined || this.#typedAhead.length === 0) {
@@ -105,7 +105,7 @@ class LineEditor {
       },
     });
     insertAtCursor(readline);
-    const add = (input: Input): void => {
+    const add = (input: LineEditorInput): void => {
       this.#typedAhead.push(input);
       this.#wake?.();
     };

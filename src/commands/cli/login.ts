@@ -2,13 +2,13 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { decodeText } from '../../base/file-text.ts';
+import { decodeTextWithBom } from '../../base/file-text.ts';
 import type { TokenStore } from '../../client/options.ts';
-import { placeFile } from '../../host/place-file.ts';
-import { badArgs } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { userFolder } from './contexts.ts';
-import type { Flags } from './flags.ts';
+import { writeFileAtomically } from '../../host/place-file.ts';
+import { badArgsError } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { xdgUserDirectory } from './contexts.ts';
+import type { ParsedFlags } from './flags.ts';
 
 /**
  * Timeout of a command that provides the password, ms. The user may have to unlock a password
@@ -20,22 +20,22 @@ const textBytesMax = 64 * 1024;
 
 function firstLine(text: string, from: string): string {
   const line = text.replace(/^\ufeff/, '').split(/\r?\n/, 1)[0] ?? '';
-  if (line === '') throw badArgs(`${from}: its first line is empty; the password belongs there`);
+  if (line === '') throw badArgsError(`${from}: its first line is empty; the password belongs there`);
   return line;
 }
 
 /** @throws CommandError */
-export function passwordOfFile(name: string): string {
+export function readPasswordFile(name: string): string {
   try {
-    return firstLine(decodeText(readFileSync(name).subarray(0, textBytesMax)), name);
+    return firstLine(decodeTextWithBom(readFileSync(name).subarray(0, textBytesMax)), name);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === undefined) throw error;
-    throw badArgs(ioText(error));
+    throw badArgsError(formatIoError(error));
   }
 }
 
 /** Runs a command line in the user's shell; it may use the terminal. @throws CommandError */
-export function passwordOfCommand(line: string): string {
+export function runPasswordCommand(line: string): string {
   let text: string;
   try {
     text = execFileSync('/bin/sh', ['-c', line], {
@@ -47,7 +47,7 @@ export function passwordOfCommand(line: string): string {
   } catch (error) {
     const { status, signal, message } = error as Error & { status?: number | null; signal?: string | null };
     const how = typeof status === 'number' ? `exit code ${status}` : (signal ?? message);
-    throw badArgs(`the password command failed: ${how}`);
+    throw badArgsError(`the password command failed: ${how}`);
   }
   return firstLine(text, 'the password command');
 }
@@ -57,9 +57,9 @@ export function passwordOfCommand(line: string): string {
  * the cluster a tenth of a second, and the user may have to type a password. Undefined when the
  * command line gives endpoints, user or password, since these should be used.
  */
-export function keptToken(flags: Flags): TokenStore | undefined {
+export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefined {
   const { context } = flags;
-  const folder = context?.keepsLogin === true ? userFolder(context.env, 'CACHE') : undefined;
+  const folder = context?.keepsLogin === true ? xdgUserDirectory(context.env, 'CACHE') : undefined;
   if (context === undefined || folder === undefined) return undefined;
   const file = tokenFile(folder, context.name);
   const whose = [flags.string('user'), ...flags.strings('endpoints'), flags.string('discovery-srv')].join('\n');
@@ -75,7 +75,7 @@ export function keptToken(flags: Flags): TokenStore | undefined {
     save(token) {
       try {
         mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-        placeFile(file, JSON.stringify({ whose, token }));
+        writeFileAtomically(file, JSON.stringify({ whose, token }));
       } catch {
         // Without the token, the next command logs in again.
       }
@@ -86,7 +86,7 @@ export function keptToken(flags: Flags): TokenStore | undefined {
 const tokenFile = (folder: string, context: string): string => join(folder, 'tokens', `${encodeURIComponent(context)}.json`);
 
 /** Deletes the token of a context that was changed or removed. */
-export function forgetToken(context: string, env: NodeJS.ProcessEnv): void {
-  const folder = userFolder(env, 'CACHE');
+export function deleteContextToken(context: string, env: NodeJS.ProcessEnv): void {
+  const folder = xdgUserDirectory(env, 'CACHE');
   if (folder !== undefined) rmSync(tokenFile(folder, context), { force: true });
 }

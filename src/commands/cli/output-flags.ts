@@ -1,8 +1,8 @@
 /** The flags of every command that prints values: how they are decoded, and what is printed. */
 import { makePrinter, type Printer, type PrintOptions } from '../printers/printer.ts';
-import { badArgs } from '../process/exit.ts';
-import { decodeFlags, shownDecoded } from './decode-flags.ts';
-import type { Flags } from './flags.ts';
+import { badArgsError } from '../process/exit.ts';
+import { decodeFlags, displayDecoderFromFlags } from './decode-flags.ts';
+import type { ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 
 export const outputFlags: readonly FlagSpec[] = [
@@ -34,16 +34,16 @@ export const outputFlags: readonly FlagSpec[] = [
 ];
 
 /** Whether the command has the output flags, and one was given. */
-export const hasOutputFlag = (flags: Flags): boolean => flags.has('columns') && outputFlags.some(({ name }) => flags.given(name));
+export const hasOutputFlag = (flags: ParsedFlags): boolean => flags.has('columns') && outputFlags.some(({ name }) => flags.given(name));
 
 /** The printer for `--write-out` and the output flags. @throws CommandError */
-export async function choosePrinter(flags: Flags, options: PrintOptions): Promise<Printer> {
+export async function choosePrinter(flags: ParsedFlags, options: PrintOptions): Promise<Printer> {
   if (!hasOutputFlag(flags)) return makePrinter(flags.string('write-out'), options, flags.has('utf8'));
   const [rendering, another] = ['jsonpath', 'template'].filter((name) => flags.given(name));
-  if (another !== undefined) throw badArgs('--jsonpath and --template cannot be given together');
+  if (another !== undefined) throw badArgsError('--jsonpath and --template cannot be given together');
   const format = rendering === undefined ? flags.string('write-out') : `${rendering}=${flags.string(rendering)}`;
   const columns = flags.strings('columns');
-  const pairColumns = columns.length === 0 ? undefined : (await import('../printers/columns.ts')).columnsOf(columns);
-  const decode = await shownDecoded(flags);
+  const pairColumns = columns.length === 0 ? undefined : (await import('../printers/columns.ts')).resolveColumns(columns);
+  const decode = await displayDecoderFromFlags(flags);
   return makePrinter(format, { ...options, decode, pairColumns, utf8: options.utf8 || decode !== undefined }, true);
 }

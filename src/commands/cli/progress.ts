@@ -5,11 +5,11 @@
 import { isatty } from 'node:tty';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { terminalText } from '../text/quote.ts';
-import { colourful } from './colours.ts';
-import type { Invocation } from './invocation.ts';
+import { escapeTextForTerminal } from '../text/quote.ts';
+import { shouldUseColor } from './colours.ts';
+import type { CommandInvocation } from './invocation.ts';
 
-export interface Progress {
+export interface ProgressIndicator {
   /** Whether progress is shown. */
   readonly shown: boolean;
   /** @param total  0 when unknown */
@@ -22,25 +22,25 @@ export interface Progress {
 /** Interval of updates, ms. */
 const drawMs = 100;
 /** Shorter operations show no progress, ms. */
-const patienceMs = 300;
+const showAfterMs = 300;
 
-const silent: Progress = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };
+const silent: ProgressIndicator = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };
 
 /** @param unit  formats amounts */
-export async function progress(inv: Invocation, label: string, unit: (n: number) => string = humanBytes): Promise<Progress> {
+export async function startProgressIndicator(inv: CommandInvocation, label: string, unit: (n: number) => string = humanBytes): Promise<ProgressIndicator> {
   const { env } = inv.program;
   // Some programs create a terminal without a size. The progress line cannot be redrawn there, and
   // would be printed again and again.
   if (!inv.isTsetcd || !isatty(2) || env['TERM'] === 'dumb' || env['CI'] !== undefined || !(process.stderr.columns > 0)) return silent;
   const { default: ora } = await import('ora');
   // Do not read the terminal's input: it may be meant for the next command.
-  const spinner = ora({ text: terminalText(label), stream: process.stderr, discardStdin: false, color: colourful(inv) ? 'cyan' : false });
+  const spinner = ora({ text: escapeTextForTerminal(label), stream: process.stderr, discardStdin: false, color: shouldUseColor(inv) ? 'cyan' : false });
   const began = performance.now();
   let drawn = -Infinity;
   let saying = '';
   const draw = (text: string): void => {
-    spinner.text = terminalText(text);
-    if (performance.now() - began < patienceMs) return;
+    spinner.text = escapeTextForTerminal(text);
+    if (performance.now() - began < showAfterMs) return;
     // Draw here, since no timer runs during synchronous work.
     if (spinner.isSpinning) spinner.render();
     else spinner.start();
@@ -53,7 +53,7 @@ export async function progress(inv: Invocation, label: string, unit: (n: number)
   };
   const patience = setTimeout(() => {
     if (!spinner.isSpinning) spinner.start();
-  }, patienceMs);
+  }, showAfterMs);
   const clock = setInterval(() => {
     if (saying !== '') draw(`${saying}, ${formatDuration(Math.round((performance.now() - began) / 100) * 100)}`);
   }, drawMs);

@@ -5,15 +5,15 @@
 import { isatty } from 'node:tty';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { editDistance } from '../../base/edit-distance.ts';
-import { findCommand, flagsAt, suggestions, UnknownCommand } from './find.ts';
-import { FlagError, Flags, HelpWanted } from './flags.ts';
-import { Invocation, type Program } from './invocation.ts';
-import { outputDone, setEscaping, stderr, stdout } from '../process/output.ts';
-import { rpcFailure } from './rpc-failure.ts';
-import { pathText, type CommandPath, type FlagSpec } from './spec.ts';
+import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find.ts';
+import { FlagError, ParsedFlags, HelpRequested } from './flags.ts';
+import { CommandInvocation, type CliProgram } from './invocation.ts';
+import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
+import { rpcErrorToCommandError } from './rpc-failure.ts';
+import { formatCommandPath, type CommandPath, type FlagSpec } from './spec.ts';
 
 /** Names of commands in similar programs, with the name here. */
-const otherNames: Readonly<Partial<Record<string, string>>> = {
+const foreignCommandAliases: Readonly<Partial<Record<string, string>>> = {
   ls: 'get PREFIX --prefix --keys-only',
   list: 'get PREFIX --prefix --keys-only',
   keys: 'get PREFIX --prefix --keys-only',
@@ -34,27 +34,27 @@ const otherNames: Readonly<Partial<Record<string, string>>> = {
 };
 
 /** Runs one command line with a given tree of commands. */
-export async function runTree(program: Program, argv: readonly string[]): Promise<number> {
+export async function runCommandTree(program: CliProgram, argv: readonly string[]): Promise<number> {
   const { name, root } = program;
-  setEscaping(name !== 'etcdctl' && name !== 'etcdutl');
+  setControlEscaping(name !== 'etcdctl' && name !== 'etcdutl');
   let found: { path: CommandPath; argv: readonly string[] };
   try {
     found = findCommand(root, argv, { program: name, globals: program.globals });
   } catch (error) {
     if (!(error instanceof UnknownCommand)) throw error;
-    const own = name === 'etcdctl' || name === 'etcdutl' ? undefined : otherNames[error.word];
+    const own = name === 'etcdctl' || name === 'etcdutl' ? undefined : foreignCommandAliases[error.word];
     const names = own === undefined ? error.suggestions : [own];
     const near = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((s) => `\t${s}\n`).join('')}`;
-    stderr(`Error: ${error.message}${near}\nRun '${name} --help' for usage.\n`);
-    if (/:\d+,?$/.test(error.word)) tell(program, 'separate endpoints with commas and no spaces: --endpoints=A,B');
+    writeStderr(`Error: ${error.message}${near}\nRun '${name} --help' for usage.\n`);
+    if (/:\d+,?$/.test(error.word)) printHint(program, 'separate endpoints with commas and no spaces: --endpoints=A,B');
     return ExitCode.Error;
   }
   const { path } = found;
-  const flags = new Flags(flagsAt(path, program.globals, name));
-  const help = async (to: 'help' | 'usage'): Promise<string> => (await import('./help.ts')).helpText(program, path, to);
+  const flags = new ParsedFlags(flagsForCommand(path, program.globals, name));
+  const help = async (to: 'help' | 'usage'): Promise<string> => (await import('./help.ts')).formatCommandHelp(program, path, to);
   const misuse = async (text: string): Promise<number> => {
-    stderr(`Error: ${text}\n`);
-    stderr(`${await help('usage')}\n`);
+    writeStderr(`Error: ${text}\n`);
+    writeStderr(`${await help('usage')}\n`);
     return ExitCode.Error;
   };
   try {
@@ -64,44 +64,44 @@ export async function runTree(program: Program, argv: readonly string[]): Promis
     if (error instanceof FlagError) {
       const code = await misuse(error.message);
       if (path.spec.args?.includes('-- command') === true && flags.args.length > 1 && !found.argv.includes('--'))
-        suggest(program, [`${pathText(name, path)} ${flags.args[0]} -- ${flags.args.slice(1).join(' ')} …`]);
+        suggest(program, [`${formatCommandPath(name, path)} ${flags.args[0]} -- ${flags.args.slice(1).join(' ')} …`]);
       const { usageHint } = await import('./usage-hints.ts');
       const hint = usageHint(error.message, { command: path.spec.name, args: flags.args });
-      if (hint !== undefined) tell(program, hint);
+      if (hint !== undefined) printHint(program, hint);
       const [, typed] = /^unknown flag: --(.+)$/.exec(error.message) ?? [];
       if (typed !== undefined)
         suggest(
           program,
-          near([...flags.specs.values()], typed).map((flag) => `--${flag}`),
+          similarNames([...flags.specs.values()], typed).map((flag) => `--${flag}`),
         );
       return code;
     }
-    if (!(error instanceof HelpWanted)) throw error;
-    stdout(await help('help'));
+    if (!(error instanceof HelpRequested)) throw error;
+    writeStdout(await help('help'));
     return ExitCode.Success;
   }
   if (path.spec.run === undefined) {
-    stdout(await help('help'));
+    writeStdout(await help('help'));
     const [typed] = flags.args;
-    if (typed !== undefined && path.parents.length > 0) suggest(program, suggestions(path.spec, typed));
+    if (typed !== undefined && path.parents.length > 0) suggest(program, suggestCommandNames(path.spec, typed));
     return ExitCode.Success;
   }
-  const wrong = argumentsWrong(path, flags, name);
+  const wrong = describeArgumentError(path, flags, name);
   if (wrong !== undefined) return misuse(wrong);
-  const inv = new Invocation(program, path, flags);
+  const inv = new CommandInvocation(program, path, flags);
   try {
     const code = (await path.spec.run(inv)) ?? ExitCode.Success;
-    await outputDone();
+    await drainStdout();
     return code;
   } catch (thrown) {
-    const error = rpcFailure(thrown);
+    const error = rpcErrorToCommandError(thrown);
     if (!(error instanceof CommandError)) throw error;
     // Print all pending output before the error. If that fails, either it is the error itself, or
     // it matters less.
-    await outputDone().catch(() => undefined);
+    await drainStdout().catch(() => undefined);
     if (error.message !== '' || error.cause !== undefined) {
-      const { tellError } = await import('./tell-error.ts');
-      tellError(error, inv);
+      const { reportCommandError } = await import('./tell-error.ts');
+      reportCommandError(error, inv);
     }
     return error.exit;
   } finally {
@@ -109,27 +109,27 @@ export async function runTree(program: Program, argv: readonly string[]): Promis
   }
 }
 
-function near(specs: readonly FlagSpec[], typed: string): string[] {
+function similarNames(specs: readonly FlagSpec[], typed: string): string[] {
   return specs.filter((f) => f.hidden !== true && (editDistance(typed, f.name) <= 2 || f.name.startsWith(typed))).map((f) => f.name);
 }
 
 /** Prints a hint for a person. Scripts get only etcdctl's message. */
-function tell({ name }: Program, hint: string): void {
-  if (name !== 'etcdctl' && name !== 'etcdutl' && isatty(2)) stderr(`hint: ${hint}\n`);
+function printHint({ name }: CliProgram, hint: string): void {
+  if (name !== 'etcdctl' && name !== 'etcdutl' && isatty(2)) writeStderr(`hint: ${hint}\n`);
 }
 
-function suggest(program: Program, names: readonly string[]): void {
-  if (names.length > 0) tell(program, `did you mean ${names.join(' or ')}?`);
+function suggest(program: CliProgram, names: readonly string[]): void {
+  if (names.length > 0) printHint(program, `did you mean ${names.join(' or ')}?`);
 }
 
-function argumentsWrong(path: CommandPath, flags: Flags, program: string): string | undefined {
+function describeArgumentError(path: CommandPath, flags: ParsedFlags, program: string): string | undefined {
   const { spec } = path;
   if (spec.argCount !== undefined && flags.args.length !== spec.argCount)
     return `accepts ${spec.argCount} arg(s), received ${flags.args.length}`;
   if (spec.validArgs !== undefined)
     for (const a of flags.args)
       if (!spec.validArgs.includes(a))
-        return `invalid argument ${JSON.stringify(a)} for ${JSON.stringify(pathText(program.replace(/ util$/, ''), path))}`;
+        return `invalid argument ${JSON.stringify(a)} for ${JSON.stringify(formatCommandPath(program.replace(/ util$/, ''), path))}`;
   const missing = (spec.required ?? []).filter((name) => !flags.given(name));
   return missing.length === 0 ? undefined : `required flag(s) ${missing.map((m) => JSON.stringify(m)).join(', ')} not set`;
 }

@@ -2,7 +2,7 @@
  * The description of a command, used for parsing, help, manual pages and completion, and the
  * function that runs it.
  */
-import type { Invocation } from './invocation.ts';
+import type { CommandInvocation } from './invocation.ts';
 
 /** `seconds`: a number, or a duration such as `5m`. */
 export type FlagType = 'bool' | 'string' | 'strings' | 'int' | 'uint' | 'duration' | 'seconds';
@@ -25,13 +25,13 @@ export interface FlagSpec {
    */
   readonly tsetcdOnly?: boolean;
   /** Values for completion, or the kind of values to ask a server for. */
-  readonly complete?: readonly string[] | LiveValues;
+  readonly complete?: readonly string[] | ServerCompletionKind;
 }
 
 /** Kinds of values that completion reads from a server. */
-export type LiveValues = 'keys' | 'members' | 'users' | 'roles' | 'leases' | 'files' | 'contexts';
+export type ServerCompletionKind = 'keys' | 'members' | 'users' | 'roles' | 'leases' | 'files' | 'contexts';
 
-export interface Example {
+export interface CommandExample {
   readonly command: string;
   readonly about: string;
 }
@@ -43,7 +43,7 @@ export interface CommandSpec {
   readonly summary: string;
   /** Paragraphs for `--help` and the manual page. */
   readonly about?: readonly string[];
-  readonly examples?: readonly Example[];
+  readonly examples?: readonly CommandExample[];
   readonly flags?: readonly FlagSpec[];
   /** Flags that subcommands accept, too. */
   readonly persistentFlags?: readonly FlagSpec[];
@@ -54,7 +54,7 @@ export interface CommandSpec {
   /** A command that etcdctl does not have. */
   readonly tsetcdOnly?: boolean;
   /** What to complete for each positional argument; the last one applies to all further ones. */
-  readonly complete?: readonly (readonly string[] | LiveValues | undefined)[];
+  readonly complete?: readonly (readonly string[] | ServerCompletionKind | undefined)[];
   /** Required flags, checked like in cobra. */
   readonly required?: readonly string[];
   /** Required number of arguments, checked like in cobra before `run`. */
@@ -69,7 +69,7 @@ export interface CommandSpec {
    * failed call, which ends the command with exit code 1. A group without this function prints its
    * help.
    */
-  readonly run?: (inv: Invocation) => Promise<number | void> | number | void;
+  readonly run?: (inv: CommandInvocation) => Promise<number | void> | number | void;
 }
 
 /** A command with its parents. */
@@ -79,7 +79,7 @@ export interface CommandPath {
 }
 
 /** The full name of a command, such as `etcdctl lease grant`, beginning with the program's name. */
-export function pathText(program: string, path: CommandPath): string {
+export function formatCommandPath(program: string, path: CommandPath): string {
   const names = [...path.parents, path.spec].slice(1).map((s) => s.name);
   return [program, ...names].join(' ');
 }

@@ -5,7 +5,7 @@ import { discoverClients } from '../../host/srv.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 
 /** @throws CommandError when there are no records */
-export async function discoverEndpoints(domain: string, name: string, insecure: boolean): Promise<string[]> {
+export async function discoverSrvEndpoints(domain: string, name: string, insecure: boolean): Promise<string[]> {
   let found: string[];
   try {
     found = (await discoverClients(domain, name)).map((e) => e.url);

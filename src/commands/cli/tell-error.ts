@@ -5,34 +5,34 @@
  */
 import { isatty } from 'node:tty';
 import { Chalk } from 'chalk';
-import { codeName, RpcError } from '../../api/status.ts';
-import { reasonOf } from '../../client/errors.ts';
-import { colourful } from './colours.ts';
-import { type CommandError, Hint } from '../process/exit.ts';
-import { explain, tellUnreachable } from './explain.ts';
-import type { Invocation } from './invocation.ts';
-import { escapesControls, stderr, writeControls } from '../process/output.ts';
-import { terminalText } from '../text/quote.ts';
+import { grpcCodeName, RpcError } from '../../api/status.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { shouldUseColor } from './colours.ts';
+import { type CommandError, ErrorHint } from '../process/exit.ts';
+import { explainError, reportUnreachableEndpoint } from './explain.ts';
+import type { CommandInvocation } from './invocation.ts';
+import { escapesControlChars, writeStderr, writeControlSequences } from '../process/output.ts';
+import { escapeTextForTerminal } from '../text/quote.ts';
 
-export function tellError(error: CommandError, inv: Invocation): void {
+export function reportCommandError(error: CommandError, inv: CommandInvocation): void {
   const { isTsetcd: own } = inv;
   const json = own && inv.flags.has('error-format') && inv.flags.string('error-format') === 'json';
-  const hint = own && (json || isatty(2) || error.cause instanceof Hint) ? explain(error, inv) : undefined;
+  const hint = own && (json || isatty(2) || error.cause instanceof ErrorHint) ? explainError(error, inv) : undefined;
   if (json) {
     const cause = error.cause instanceof RpcError ? error.cause : undefined;
-    stderr(
+    writeStderr(
       `${JSON.stringify({
         error: error.message,
         exit: error.exit,
-        ...(cause === undefined ? {} : { code: codeName(cause.code), reason: reasonOf(cause.status), detail: cause.message }),
+        ...(cause === undefined ? {} : { code: grpcCodeName(cause.code), reason: etcdErrorName(cause.status), detail: cause.message }),
         ...(hint === undefined ? {} : { hint }),
       })}\n`,
     );
     return;
   }
-  const paint = new Chalk({ level: colourful(inv) ? 1 : 0 });
-  const labeled = (label: string, text: string): void => writeControls(2, `${label} ${escapesControls(2) ? terminalText(text) : text}\n`);
+  const paint = new Chalk({ level: shouldUseColor(inv) ? 1 : 0 });
+  const labeled = (label: string, text: string): void => writeControlSequences(2, `${label} ${escapesControlChars(2) ? escapeTextForTerminal(text) : text}\n`);
   if (error.message !== '') labeled(paint.red('Error:'), error.message);
   if (hint !== undefined) labeled(paint.cyan('hint:'), hint);
-  else if (!own || !isatty(2)) tellUnreachable(error.cause, inv);
+  else if (!own || !isatty(2)) reportUnreachableEndpoint(error.cause, inv);
 }

@@ -1,9 +1,9 @@
 /** Reads a point in the past from the command line. Every flag that takes a time uses this. */
-import { badArgs } from '../process/exit.ts';
-import { parseTime, type PointInTime, TimeError } from '../text/time.ts';
+import { badArgsError } from '../process/exit.ts';
+import { parseTime, type PointInTime, TimeParseError } from '../text/time.ts';
 
 /** Clock differences up to this are considered normal, ms. */
-export const skewMs = 5000;
+export const clockSkewToleranceMs = 5000;
 
 /** @throws CommandError for an invalid, ambiguous or future time */
 export function parsePastTime(text: string): PointInTime {
@@ -12,9 +12,9 @@ export function parsePastTime(text: string): PointInTime {
   try {
     time = parseTime(text, nowMs);
   } catch (error) {
-    throw error instanceof TimeError ? badArgs(error.message) : error;
+    throw error instanceof TimeParseError ? badArgsError(error.message) : error;
   }
-  if (time.epochMs > nowMs + skewMs)
-    throw badArgs(`${JSON.stringify(text)} is still to come: the clock here shows ${new Date(nowMs).toISOString()}`);
+  if (time.epochMs > nowMs + clockSkewToleranceMs)
+    throw badArgsError(`${JSON.stringify(text)} is still to come: the clock here shows ${new Date(nowMs).toISOString()}`);
   return time;
 }

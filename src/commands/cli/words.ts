@@ -4,8 +4,8 @@
  * no-break or ideographic space must stay in the value.
  */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { NumberError, parsed } from '../text/go-numbers.ts';
-import { fromBytes } from '../text/quote.ts';
+import { NumberParseError, mapNumberParseError } from '../text/go-numbers.ts';
+import { bytesToArgument } from '../text/quote.ts';
 
 /**
  * A quoted text, or a word that does not begin with a quote and, if possible, does not end with
@@ -24,33 +24,33 @@ function matchWords(line: string): RegExpExecArray[] {
 }
 
 /** Splits a line of txn or watch. @throws CommandError for an unknown escape */
-export function splitLine(line: string): string[] {
+export function splitLineIntoWords(line: string): string[] {
   return matchWords(line).map(([word]) => {
     if (word.startsWith("'")) return word.slice(1, -1);
     if (!word.startsWith('"')) return word;
-    return parsed(
-      () => unquote(word),
+    return mapNumberParseError(
+      () => unquoteWord(word),
       (why) => new CommandError(ExitCode.InvalidInput, why),
     );
   });
 }
 
-/** The index at which each word of `splitLine` begins. */
-export function wordStarts(line: string): number[] {
+/** The index at which each word of `splitLineIntoWords` begins. */
+export function wordStartOffsets(line: string): number[] {
   return matchWords(line).map((match) => match.index);
 }
 
-/** The index of the first quote without a partner, which `splitLine` would drop; -1 if there is none. */
+/** The index of the first quote without a partner, which `splitLineIntoWords` would drop; -1 if there is none. */
 export function unclosedQuoteAt(line: string): number {
   return line.replace(words, (word) => ' '.repeat(word.length)).search(/["']/);
 }
 
 /** Unicode whitespace, as Go's trim and scan functions define it. */
-export const goSpace = '\\t-\\r \\u0085\\u00a0\\u1680\\u2000-\\u200a\\u2028\\u2029\\u202f\\u205f\\u3000';
-const space = new RegExp(`[${goSpace}]`);
+export const goWhitespaceChars = '\\t-\\r \\u0085\\u00a0\\u1680\\u2000-\\u200a\\u2028\\u2029\\u202f\\u205f\\u3000';
+const space = new RegExp(`[${goWhitespaceChars}]`);
 
 /** Removes whitespace at both ends of a line. A pattern for that would take quadratic time. */
-export function trimLine(line: string): string {
+export function trimGoWhitespace(line: string): string {
   let [start, end] = [0, line.length];
   while (start < end && space.test(line.charAt(start))) start++;
   while (start < end && space.test(line.charAt(end - 1))) end--;
@@ -61,11 +61,11 @@ const simple: Readonly<Record<string, number>> = { a: 7, b: 8, t: 9, n: 10, v: 1
 
 /**
  * The content of a double-quoted word. Bytes that are not UTF-8 become lone surrogates (`toBytes`).
- * @throws NumberError
+ * @throws NumberParseError
  */
-export function unquote(word: string): string {
+export function unquoteWord(word: string): string {
   const bad = (): never => {
-    throw new NumberError('invalid syntax');
+    throw new NumberParseError('invalid syntax');
   };
   if (word.length < 2 || !word.startsWith('"') || !word.endsWith('"')) bad();
   const parts: Buffer[] = [];
@@ -101,10 +101,10 @@ export function unquote(word: string): string {
       i += 1 + rune[0].length;
     } else bad();
   }
-  return fromBytes(Buffer.concat(parts));
+  return bytesToArgument(Buffer.concat(parts));
 }
 
 /** `1 key`, `2 keys`. */
-export function counted(n: number, what: string): string {
+export function pluralizeCount(n: number, what: string): string {
   return `${n} ${what}${n === 1 ? '' : 's'}`;
 }

@@ -1,6 +1,6 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType, type AlarmMember } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
-import { badArgs } from '../process/exit.ts';
+import { badArgsError } from '../process/exit.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
 const disarm: CommandSpec = {
@@ -13,7 +13,7 @@ const disarm: CommandSpec = {
     { command: 'alarm disarm -w json', about: 'and shows them as JSON' },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('alarm disarm command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('alarm disarm command accepts no arguments');
     const all = await inv.call(Maintenance.alarm, { action: AlarmAction.GET });
     const alarms: AlarmMember[] = [];
     // Each request clears one alarm of one member.
@@ -38,12 +38,12 @@ const list: CommandSpec = {
     { command: 'alarm list -w json', about: 'as JSON' },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('alarm list command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('alarm list command accepts no arguments');
     inv.print('alarm', await inv.call(Maintenance.alarm, { action: AlarmAction.GET }));
   },
 };
 
-export const alarm: CommandSpec = {
+export const alarmCommand: CommandSpec = {
   name: 'alarm',
   group: 'Cluster maintenance commands',
   summary: 'Show and clear alarms',

@@ -1,8 +1,8 @@
 import type { CommandSpec } from '../cli/spec.ts';
-import { replace } from './replace.ts';
+import { clusterReplaceCommand } from './replace.ts';
 
 /** @param rescue  the subcommand for data directories, which belongs to the offline tools */
-export const clusterWith = (rescue: CommandSpec): CommandSpec => ({
+export const createClusterCommand = (rescue: CommandSpec): CommandSpec => ({
   name: 'cluster',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
@@ -10,5 +10,5 @@ export const clusterWith = (rescue: CommandSpec): CommandSpec => ({
   about: [
     'What takes several steps in the right order, each looking first at what there is: an interrupted command is simply given again.',
   ],
-  commands: [replace, rescue],
+  commands: [clusterReplaceCommand, rescue],
 });

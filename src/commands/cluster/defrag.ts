@@ -1,19 +1,19 @@
 import { Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { ExitCode } from '../process/exit.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import { tellUnreachable } from '../cli/explain.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { progress } from '../cli/progress.ts';
-import { rpcText } from '../cli/rpc-failure.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { reportUnreachableEndpoint } from '../cli/explain.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
+import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { checkEndpoint, clientOf, endpointsToAsk } from './each-endpoint.ts';
+import { rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
 
-export const defrag: CommandSpec = {
+export const defragCommand: CommandSpec = {
   name: 'defrag',
   args: '',
   group: 'Cluster maintenance commands',
@@ -29,7 +29,7 @@ export const defrag: CommandSpec = {
   flags: [{ name: 'cluster', type: 'bool', usage: "all members' client URLs instead of --endpoints" }],
   async run(inv) {
     let failures = 0;
-    const endpoints = await endpointsToAsk(inv);
+    const endpoints = await resolveTargetEndpoints(inv);
     // A member continues when the command gives up. If the next one began meanwhile, a cluster of
     // etcd would lose its majority. etcdctl takes that risk.
     const waits = inv.isTsetcd;
@@ -37,13 +37,13 @@ export const defrag: CommandSpec = {
     // Log in first, so that a refused login ends the command before a member is defragmented.
     await inv.client();
     for (const [i, endpoint] of endpoints.entries()) {
-      const client = await clientOf(inv, endpoint);
-      const meter = await progress(inv, `defrag ${endpoint}`);
+      const client = await createEndpointClient(inv, endpoint);
+      const meter = await startProgressIndicator(inv, `defrag ${endpoint}`);
       const size = async (): Promise<number> => (await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs })).dbSize;
       const began = performance.now();
       let [hasBegun, isUnfinished] = [false, false];
       try {
-        checkEndpoint(inv, endpoint);
+        rejectEmptyEndpoint(inv, endpoint);
         // Also shows, within the normal timeout, whether the member answers at all.
         const before = waits ? await size() : 0;
         if (meter.shown) meter.say(`defrag ${endpoint}: ${humanBytes(before)}`);
@@ -51,27 +51,27 @@ export const defrag: CommandSpec = {
         await client.call(Maintenance.defragment, {}, { timeoutMs });
         const after = meter.shown ? await size() : 0;
         meter.end();
-        if (meter.shown) stderr(`${endpoint}: ${humanBytes(before)} before, ${humanBytes(after)} now\n`);
-        stdout(`Finished defragmenting etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}\n`);
+        if (meter.shown) writeStderr(`${endpoint}: ${humanBytes(before)} before, ${humanBytes(after)} now\n`);
+        writeStdout(`Finished defragmenting etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}\n`);
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         failures++;
         meter.end();
-        stderr(`Failed to defragment etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}. (${rpcText(error)})\n`);
+        writeStderr(`Failed to defragment etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}. (${formatRpcError(error)})\n`);
         if (waits && hasBegun && error.code === Code.Unavailable)
           // The connection broke, perhaps at a proxy that allows no long silence.
           isUnfinished = await size().then(
             () => false,
             () => true,
           );
-        else isUnfinished = waits && error.code === Code.DeadlineExceeded && (hasBegun || (await runs(inv, endpoint)));
-        if (!isUnfinished) tellUnreachable(error, inv, endpoint);
+        else isUnfinished = waits && error.code === Code.DeadlineExceeded && (hasBegun || (await isMemberRunning(inv, endpoint)));
+        if (!isUnfinished) reportUnreachableEndpoint(error, inv, endpoint);
       }
       client.close();
       if (isUnfinished) {
         const left = endpoints.slice(i + 1).map((e) => `; nothing was done at ${e}`);
         const why = hasBegun ? 'the member may continue with it' : 'the member runs, and may still be at an earlier defrag';
-        stderr(`hint: ${why}, and an etcd does not answer until then${left.join('')}\n`);
+        writeStderr(`hint: ${why}, and an etcd does not answer until then${left.join('')}\n`);
         break;
       }
     }
@@ -80,11 +80,11 @@ export const defrag: CommandSpec = {
 };
 
 /** Whether a member that answers no call runs: an etcd shows its metrics also while it defragments. */
-async function runs(inv: Invocation, endpoint: string): Promise<boolean> {
+async function isMemberRunning(inv: CommandInvocation, endpoint: string): Promise<boolean> {
   if (endpoint === '') return false;
-  const { lookByHttp } = await import('../../client/visit.ts');
-  const client = await clientOptions(inv.flags);
-  const { code } = await lookByHttp(parseEndpoint(endpoint, client.tls !== undefined), '/metrics', {
+  const { probeHttp } = await import('../../client/visit.ts');
+  const client = await clientOptionsFromFlags(inv.flags);
+  const { code } = await probeHttp(parseEndpoint(endpoint, client.tls !== undefined), '/metrics', {
     client,
     lookMs: inv.commandTimeoutMs,
   });

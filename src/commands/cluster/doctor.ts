@@ -1,21 +1,21 @@
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptions, endpointsOf, nowhere } from '../cli/client-options.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { progress } from '../cli/progress.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counted } from '../cli/words.ts';
-import { stdout } from '../process/output.ts';
-import type { Finding, Severity } from './doctor/case.ts';
-import type { Report } from './doctor/judge.ts';
-import { calledWith } from './doctor/remedy-line.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { writeStdout } from '../process/output.ts';
+import type { DoctorFinding, FindingSeverity } from './doctor/case.ts';
+import type { DoctorReport } from './doctor/judge.ts';
+import { captureConnectionArgs } from './doctor/remedy-line.ts';
 
 /** Exit codes as in Nagios plugins. */
-const exits: Readonly<Record<Report['verdict'], number>> = { healthy: 0, warning: 1, critical: 2, unknown: 3 };
+const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = { healthy: 0, warning: 1, critical: 2, unknown: 3 };
 
 /** How long to wait for one answer, ms, unless --command-timeout is shorter. */
-const lookMsMax = 3_000;
+const probeTimeoutMsMax = 3_000;
 
-export const doctor: CommandSpec = {
+export const doctorCommand: CommandSpec = {
   name: 'doctor',
   args: '',
   group: 'Cluster maintenance commands',
@@ -43,57 +43,57 @@ export const doctor: CommandSpec = {
     },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('doctor command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('doctor command accepts no arguments');
     const failOn = inv.flags.string('fail-on');
-    if (failOn !== 'warning' && failOn !== 'critical') throw badArgs(`--fail-on is warning or critical, not ${JSON.stringify(failOn)}`);
-    const typed = calledWith(inv.program.shell?.flags ?? inv.flags);
+    if (failOn !== 'warning' && failOn !== 'critical') throw badArgsError(`--fail-on is warning or critical, not ${JSON.stringify(failOn)}`);
+    const typed = captureConnectionArgs(inv.program.shell?.flags ?? inv.flags);
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const report = await examine(inv, typed);
-    stdout(format === 'json' ? `${JSON.stringify(report)}\n` : reportText(report));
-    return report.verdict === 'warning' && failOn === 'critical' ? exits.healthy : exits[report.verdict];
+    writeStdout(format === 'json' ? `${JSON.stringify(report)}\n` : formatReport(report));
+    return report.verdict === 'warning' && failOn === 'critical' ? exitCodes.healthy : exitCodes[report.verdict];
   },
 };
 
-async function examine(inv: Invocation, typed: ReturnType<typeof calledWith>): Promise<Report> {
-  const [{ look }, { judge }, { lookup }] = await Promise.all([
+async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureConnectionArgs>): Promise<DoctorReport> {
+  const [{ collectFacts }, { diagnoseCluster }, { lookup }] = await Promise.all([
     import('./doctor/look.ts'),
     import('./doctor/judge.ts'),
     import('node:dns/promises'),
   ]);
   let client;
   try {
-    const options = await clientOptions(inv.flags);
-    client = { ...options, endpoints: options.endpoints.filter((e) => e !== nowhere) };
+    const options = await clientOptionsFromFlags(inv.flags);
+    client = { ...options, endpoints: options.endpoints.filter((e) => e !== unresolvableEndpoint) };
   } catch (error) {
     // Unusable certificates are reported as a finding, and prevent all other checks.
-    if (!(error instanceof CommandError) || (await endpointsOf(inv.flags)).every((e) => e === '')) throw error;
+    if (!(error instanceof CommandError) || (await resolveEndpoints(inv.flags)).every((e) => e === '')) throw error;
     const remedy = 'see to --cert, --key and --cacert: `cert check` says what a file holds';
-    const finding: Finding = { id: 'settings', severity: 'critical', what: error.message, remedy };
+    const finding: DoctorFinding = { id: 'settings', severity: 'critical', what: error.message, remedy };
     return { verdict: 'critical', members: 0, spare: 0, findings: [finding], unseen: [] };
   }
   if (client.endpoints.length === 0) throw new CommandError(ExitCode.BadConnection, 'no endpoint is given');
   const deep = inv.flags.bool('deep');
-  const meter = await progress(inv, 'doctor');
+  const meter = await startProgressIndicator(inv, 'doctor');
   const { env } = inv.program;
   const isNamed = inv.flags.given('context') || (env['TSETCD_CONTEXT'] ?? '') !== '';
   const byVariable = (env['ETCDCTL_ENDPOINTS'] ?? '') !== '';
   const byDomain = (env['ETCDCTL_DISCOVERY_SRV'] ?? '') !== '';
   const called = { ...typed, byVariable, byDomain, context: isNamed ? undefined : inv.flags.context?.name };
-  const lookMs = Math.min(lookMsMax, Math.max(1, inv.commandTimeoutMs));
+  const lookMs = Math.min(probeTimeoutMsMax, Math.max(1, inv.commandTimeoutMs));
   try {
     meter.say('looking at the members');
-    return judge(await look({ client, lookMs, deep, lookup, called }), inv.programName);
+    return diagnoseCluster(await collectFacts({ client, lookMs, deep, lookup, called }), inv.programName);
   } finally {
     meter.end();
   }
 }
 
-function reportText({ verdict, members, spare, findings, unseen }: Report): string {
-  const count = (severity: Severity): number => findings.filter((f) => f.severity === severity).length;
+function formatReport({ verdict, members, spare, findings, unseen }: DoctorReport): string {
+  const count = (severity: FindingSeverity): number => findings.filter((f) => f.severity === severity).length;
   const [critical, warnings] = [count('critical'), count('warning')];
-  const found = [...(critical > 0 ? [counted(critical, 'problem')] : []), ...(warnings > 0 ? [counted(warnings, 'warning')] : [])];
-  const state = members === 0 ? [] : [`${counted(members, 'member')}, ${spare} may fail`];
+  const found = [...(critical > 0 ? [pluralizeCount(critical, 'problem')] : []), ...(warnings > 0 ? [pluralizeCount(warnings, 'warning')] : [])];
+  const state = members === 0 ? [] : [`${pluralizeCount(members, 'member')}, ${spare} may fail`];
   const lines = [
     `${verdict}: ${[...found, ...state, ...(members === 0 && found.length === 0 ? ['who the members are is not known'] : [])].join('; ')}`,
   ];

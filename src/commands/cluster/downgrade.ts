@@ -1,26 +1,26 @@
 import { DowngradeRequest_DowngradeAction as Action } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
-import { guardFlags, mayDo } from '../cli/confirm.ts';
-import { badArgs } from '../process/exit.ts';
-import { told } from '../printers/kinds.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
+import { badArgsError } from '../process/exit.ts';
+import { responseWithMessage } from '../printers/kinds.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
-async function ask(inv: Invocation, name: string, action: Action, version: string): Promise<void> {
+async function requestDowngrade(inv: CommandInvocation, name: string, action: Action, version: string): Promise<void> {
   const response = await inv.call(Maintenance.downgrade, { action, version });
-  inv.print('downgrade', told(`Downgrade ${name} success, cluster version ${response.version}`, response, 'DowngradeResponse'));
+  inv.print('downgrade', responseWithMessage(`Downgrade ${name} success, cluster version ${response.version}`, response, 'DowngradeResponse'));
 }
 
 /** @throws CommandError */
-function target(args: readonly string[]): string {
+function parseTargetVersion(args: readonly string[]): string {
   const [version] = args;
-  if (version === undefined) throw badArgs('TARGET_VERSION not provided');
-  if (args.length > 1) throw badArgs('too many arguments');
-  if (version === '') throw badArgs('target version not provided');
+  if (version === undefined) throw badArgsError('TARGET_VERSION not provided');
+  if (args.length > 1) throw badArgsError('too many arguments');
+  if (version === '') throw badArgsError('target version not provided');
   return version;
 }
 
-export const downgrade: CommandSpec = {
+export const downgradeCommand: CommandSpec = {
   name: 'downgrade',
   group: 'Cluster maintenance commands',
   summary: 'Go back to the version before',
@@ -37,9 +37,9 @@ export const downgrade: CommandSpec = {
         { command: 'downgrade cancel', about: 'ends it' },
         { command: 'downgrade cancel -w json', about: 'with the answer as JSON' },
       ],
-      flags: [...guardFlags],
+      flags: [...confirmationFlags],
       async run(inv) {
-        if (await mayDo(inv, 'end the downgrade that is under way')) await ask(inv, 'cancel', Action.CANCEL, '');
+        if (await confirmAction(inv, 'end the downgrade that is under way')) await requestDowngrade(inv, 'cancel', Action.CANCEL, '');
       },
     },
     {
@@ -51,10 +51,10 @@ export const downgrade: CommandSpec = {
         { command: 'downgrade enable 3.6', about: 'to 3.6' },
         { command: 'downgrade enable 3.6.0 -w json', about: 'with the answer as JSON' },
       ],
-      flags: [...guardFlags],
+      flags: [...confirmationFlags],
       async run(inv) {
-        const version = target(inv.args);
-        if (await mayDo(inv, `prepare the cluster for members of version ${version}`)) await ask(inv, 'enable', Action.ENABLE, version);
+        const version = parseTargetVersion(inv.args);
+        if (await confirmAction(inv, `prepare the cluster for members of version ${version}`)) await requestDowngrade(inv, 'enable', Action.ENABLE, version);
       },
     },
     {
@@ -66,7 +66,7 @@ export const downgrade: CommandSpec = {
         { command: 'downgrade validate 3.6', about: 'to 3.6' },
         { command: 'downgrade validate 3.6 -w json', about: 'with the answer as JSON' },
       ],
-      run: (inv) => ask(inv, 'validate', Action.VALIDATE, target(inv.args)),
+      run: (inv) => requestDowngrade(inv, 'validate', Action.VALIDATE, parseTargetVersion(inv.args)),
     },
   ],
 };

@@ -2,22 +2,22 @@
 import { Cluster } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
-import { isProxyList } from '../../client/members-of.ts';
+import { isGrpcProxyMemberList } from '../../client/members-of.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptions, endpointsOf, nowhere } from '../cli/client-options.ts';
-import { tellUnreachable } from '../cli/explain.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { rpcText } from '../cli/rpc-failure.ts';
-import { stderr } from '../process/output.ts';
+import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
+import { reportUnreachableEndpoint } from '../cli/explain.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { formatRpcError } from '../cli/rpc-failure.ts';
+import { writeStderr } from '../process/output.ts';
 
 /**
  * The given endpoints, or with `--cluster` the client URLs of all members.
  * @throws CommandError when the members cannot be listed, with exit code 1 also for a refused login
  */
-export async function endpointsToAsk(inv: Invocation): Promise<readonly string[]> {
+export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<readonly string[]> {
   inv.readEnvironment();
-  if (!inv.flags.bool('cluster')) return endpointsOf(inv.flags);
+  if (!inv.flags.bool('cluster')) return resolveEndpoints(inv.flags);
   try {
     await inv.client();
   } catch (error) {
@@ -27,8 +27,8 @@ export async function endpointsToAsk(inv: Invocation): Promise<readonly string[]
   }
   try {
     const { members } = await inv.call(Cluster.memberList, { linearizable: true });
-    if (inv.isTsetcd && isProxyList(members))
-      stderr('hint: a gRPC proxy answers, which lists itself in place of the members: give their endpoints to reach all of them\n');
+    if (inv.isTsetcd && isGrpcProxyMemberList(members))
+      writeStderr('hint: a gRPC proxy answers, which lists itself in place of the members: give their endpoints to reach all of them\n');
     return members.flatMap((m) => m.clientURLs);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
@@ -43,25 +43,25 @@ export async function endpointsToAsk(inv: Invocation): Promise<readonly string[]
  * @param what  what is asked for, such as `status`
  * @returns the last failure
  */
-export async function askInTurn(
-  inv: Invocation,
+export async function queryEachEndpoint(
+  inv: CommandInvocation,
   what: string,
   ask: (client: Client, endpoint: string) => Promise<void>,
 ): Promise<RpcError | undefined> {
-  const endpoints = await endpointsToAsk(inv);
+  const endpoints = await resolveTargetEndpoints(inv);
   // Log in first, so that a refused login ends the command before any endpoint is asked.
   await inv.client();
   let failure: RpcError | undefined;
   for (const endpoint of endpoints) {
-    const client = await clientOf(inv, endpoint);
+    const client = await createEndpointClient(inv, endpoint);
     try {
-      checkEndpoint(inv, endpoint);
+      rejectEmptyEndpoint(inv, endpoint);
       await ask(client, endpoint);
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       failure = error;
-      stderr(`Failed to get the ${what} of endpoint ${endpoint} (${rpcText(error)})\n`);
-      tellUnreachable(error, inv, endpoint);
+      writeStderr(`Failed to get the ${what} of endpoint ${endpoint} (${formatRpcError(error)})\n`);
+      reportUnreachableEndpoint(error, inv, endpoint);
     }
     client.close();
   }
@@ -69,12 +69,12 @@ export async function askInTurn(
 }
 
 /** Refuses an empty endpoint at once; etcdctl waits until its timeout. @throws RpcError */
-export function checkEndpoint(inv: Invocation, endpoint: string): void {
-  if (endpoint === '' && inv.isTsetcd) throw new RpcError({ code: Code.Unavailable, message: `no member can be at ${nowhere}` });
+export function rejectEmptyEndpoint(inv: CommandInvocation, endpoint: string): void {
+  if (endpoint === '' && inv.isTsetcd) throw new RpcError({ code: Code.Unavailable, message: `no member can be at ${unresolvableEndpoint}` });
 }
 
 /** A client for one endpoint, with the command's other settings. */
-export async function clientOf(inv: Invocation, endpoint: string): Promise<Client> {
-  const options: ClientOptions = await clientOptions(inv.flags);
-  return new Client({ ...options, endpoints: [endpoint === '' ? nowhere : endpoint] });
+export async function createEndpointClient(inv: CommandInvocation, endpoint: string): Promise<Client> {
+  const options: ClientOptions = await clientOptionsFromFlags(inv.flags);
+  return new Client({ ...options, endpoints: [endpoint === '' ? unresolvableEndpoint : endpoint] });
 }

@@ -1,46 +1,46 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { KV, Maintenance } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
-import { reasonOf } from '../../client/errors.ts';
+import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import { tellUnreachable } from '../cli/explain.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr } from '../process/output.ts';
-import { rpcText } from '../cli/rpc-failure.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { reportUnreachableEndpoint } from '../cli/explain.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr } from '../process/output.ts';
+import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import type { EndpointHealth, Kinds } from '../printers/kinds.ts';
-import { askInTurn, checkEndpoint, clientOf, endpointsToAsk } from './each-endpoint.ts';
+import type { EndpointHealth, ResponsesByKind } from '../printers/kinds.ts';
+import { queryEachEndpoint, rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
 
 /** The key that the health check reads; it need not exist. */
 const probeKey = Buffer.from('health');
 
-async function probe(inv: Invocation, endpoint: string): Promise<EndpointHealth> {
-  const client = await clientOf(inv, endpoint);
+async function probe(inv: CommandInvocation, endpoint: string): Promise<EndpointHealth> {
+  const client = await createEndpointClient(inv, endpoint);
   const began = performance.now();
   const options = { timeoutMs: inv.commandTimeoutMs };
   let error = '';
   try {
     try {
-      checkEndpoint(inv, endpoint);
+      rejectEmptyEndpoint(inv, endpoint);
       await client.call(KV.range, { key: probeKey }, options);
     } catch (e) {
       // The refusal was agreed upon by a majority, so the cluster works.
-      if (!(e instanceof RpcError && reasonOf(e.status) === 'permissionDenied')) throw e;
+      if (!(e instanceof RpcError && etcdErrorName(e.status) === 'permissionDenied')) throw e;
     }
-    error = await alarmsOf(client, options);
+    error = await describeActiveAlarms(client, options);
   } catch (e) {
     if (!(e instanceof RpcError)) throw e;
-    error = rpcText(e);
-    tellUnreachable(e, inv, endpoint);
+    error = formatRpcError(e);
+    reportUnreachableEndpoint(e, inv, endpoint);
   }
   const tookMs = performance.now() - began;
   client.close();
   return { endpoint, health: error === '', tookMs, error };
 }
 
-async function alarmsOf(client: Awaited<ReturnType<typeof clientOf>>, options: { timeoutMs: number }): Promise<string> {
+async function describeActiveAlarms(client: Awaited<ReturnType<typeof createEndpointClient>>, options: { timeoutMs: number }): Promise<string> {
   try {
     const { alarms } = await client.call(Maintenance.alarm, { action: AlarmAction.GET }, options);
     if (alarms.length === 0) return '';
@@ -65,13 +65,13 @@ const health: CommandSpec = {
     { command: 'endpoint health --cluster -w table', about: 'all members, as a table' },
   ],
   async run(inv) {
-    const endpoints = await endpointsToAsk(inv);
+    const endpoints = await resolveTargetEndpoints(inv);
     await inv.printer();
     const list = await Promise.all(endpoints.map((e) => probe(inv, e)));
     inv.print('endpointHealth', list);
     const { format } = await inv.printer();
     if (format === 'simple')
-      for (const h of list) if (h.error !== '') stderr(`${h.endpoint} is unhealthy: failed to commit proposal: ${h.error}\n`);
+      for (const h of list) if (h.error !== '') writeStderr(`${h.endpoint} is unhealthy: failed to commit proposal: ${h.error}\n`);
     if (list.some((h) => !h.health)) throw new CommandError(ExitCode.Error, 'unhealthy cluster');
   },
 };
@@ -80,15 +80,15 @@ const health: CommandSpec = {
 const sharedFormats = ['simple', 'fields', 'json', 'table', 'protobuf'];
 
 /** The tsetcd version of an endpoint, from its metrics; undefined for etcd. */
-async function releaseAt(inv: Invocation, endpoint: string): Promise<string | undefined> {
-  const [{ lookByHttp }, { Metrics, releaseOf }] = await Promise.all([
+async function fetchTsetcdVersion(inv: CommandInvocation, endpoint: string): Promise<string | undefined> {
+  const [{ probeHttp }, { ScrapedMetrics, tsetcdVersionFromMetrics }] = await Promise.all([
     import('../../client/visit.ts'),
     import('../../client/metrics-text.ts'),
   ]);
-  const client = await clientOptions(inv.flags);
+  const client = await clientOptionsFromFlags(inv.flags);
   const target = parseEndpoint(endpoint, client.tls !== undefined);
-  const { code, body = '' } = await lookByHttp(target, '/metrics', { client, lookMs: inv.commandTimeoutMs });
-  return code === 200 ? releaseOf(new Metrics(body)) : undefined;
+  const { code, body = '' } = await probeHttp(target, '/metrics', { client, lookMs: inv.commandTimeoutMs });
+  return code === 200 ? tsetcdVersionFromMetrics(new ScrapedMetrics(body)) : undefined;
 }
 
 const status: CommandSpec = {
@@ -104,11 +104,11 @@ const status: CommandSpec = {
     { command: 'endpoint status --cluster -w json', about: 'all members, as JSON' },
   ],
   async run(inv) {
-    const list: Kinds['endpointStatus'][number][] = [];
-    const failure = await askInTurn(inv, 'status', async (client, endpoint) => {
+    const list: ResponsesByKind['endpointStatus'][number][] = [];
+    const failure = await queryEachEndpoint(inv, 'status', async (client, endpoint) => {
       const status = await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
       const isAsked = !sharedFormats.includes((await inv.printer()).format);
-      list.push({ endpoint, status, release: isAsked ? await releaseAt(inv, endpoint) : undefined });
+      list.push({ endpoint, status, release: isAsked ? await fetchTsetcdVersion(inv, endpoint) : undefined });
     });
     inv.print('endpointStatus', list);
     return failure === undefined ? 0 : ExitCode.Error;
@@ -126,8 +126,8 @@ const hashkv: CommandSpec = {
   ],
   flags: [{ name: 'rev', type: 'int', usage: 'hash up to this revision; 0 for the latest' }],
   async run(inv) {
-    const list: Kinds['endpointHashKv'][number][] = [];
-    const failure = await askInTurn(inv, 'hash', async (client, endpoint) => {
+    const list: ResponsesByKind['endpointHashKv'][number][] = [];
+    const failure = await queryEachEndpoint(inv, 'hash', async (client, endpoint) => {
       const hash = await client.call(Maintenance.hashKV, { revision: inv.flags.int('rev') }, { timeoutMs: inv.commandTimeoutMs });
       list.push({ endpoint, hash });
     });
@@ -136,7 +136,7 @@ const hashkv: CommandSpec = {
   },
 };
 
-export const endpoint: CommandSpec = {
+export const endpointCommand: CommandSpec = {
   name: 'endpoint',
   group: 'Cluster maintenance commands',
   summary: 'Look at endpoints',

@@ -1,12 +1,12 @@
 import type { MemberListResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { reasonOf } from '../../client/errors.ts';
-import { isProxyList } from '../../client/members-of.ts';
-import { rpcErrorIn } from '../../client/portions.ts';
-import { clientOf } from './each-endpoint.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { isGrpcProxyMemberList } from '../../client/members-of.ts';
+import { findRpcErrorCause } from '../../client/portions.ts';
+import { createEndpointClient } from './each-endpoint.ts';
 
 /**
  * Lists the members that a majority agrees on. A member without a connection to the others answers
@@ -15,14 +15,14 @@ import { clientOf } from './each-endpoint.ts';
  *
  * @throws CommandError if none answers
  */
-export async function listMembers(inv: Invocation): Promise<MemberListResponse> {
+export async function listMembers(inv: CommandInvocation): Promise<MemberListResponse> {
   try {
     return await inv.call(Cluster.memberList, { linearizable: true });
   } catch (error) {
     const client = await inv.client();
     const { endpoints } = client;
-    if (!inv.isTsetcd || endpoints.length < 2 || rpcErrorIn(error)?.code !== Code.DeadlineExceeded) throw error;
-    const answers = await Promise.all(endpoints.map(async (endpoint) => ({ endpoint, list: await listAt(inv, endpoint) })));
+    if (!inv.isTsetcd || endpoints.length < 2 || findRpcErrorCause(error)?.code !== Code.DeadlineExceeded) throw error;
+    const answers = await Promise.all(endpoints.map(async (endpoint) => ({ endpoint, list: await listMembersAt(inv, endpoint) })));
     const first = answers.find((a) => a.list !== undefined)?.list;
     if (first === undefined) throw error;
     client.endpoints = answers.filter((a) => a.list !== undefined).map((a) => a.endpoint);
@@ -34,9 +34,9 @@ export async function listMembers(inv: Invocation): Promise<MemberListResponse> 
  * The same, for whoever judges by the list which members a change leaves.
  * @throws CommandError also if a gRPC proxy answers, since it does not tell who the members are
  */
-export async function trueMembers(inv: Invocation): Promise<MemberListResponse> {
+export async function listMembersRejectingProxy(inv: CommandInvocation): Promise<MemberListResponse> {
   const list = await listMembers(inv);
-  if (!isProxyList(list.members)) return list;
+  if (!isGrpcProxyMemberList(list.members)) return list;
   const { endpoints } = await inv.client();
   throw new CommandError(
     ExitCode.Error,
@@ -44,8 +44,8 @@ export async function trueMembers(inv: Invocation): Promise<MemberListResponse> 
   );
 }
 
-async function listAt(inv: Invocation, endpoint: string): Promise<MemberListResponse | undefined> {
-  const client = await clientOf(inv, endpoint);
+async function listMembersAt(inv: CommandInvocation, endpoint: string): Promise<MemberListResponse | undefined> {
+  const client = await createEndpointClient(inv, endpoint);
   try {
     return await client.call(Cluster.memberList, { linearizable: true }, { timeoutMs: inv.commandTimeoutMs });
   } catch (error) {
@@ -60,8 +60,8 @@ async function listAt(inv: Invocation, endpoint: string): Promise<MemberListResp
  * Whether the asked member itself has gone away. A refusal, or an answer that is late, does not
  * show that.
  */
-export function isLost(error: unknown): boolean {
-  const cause = rpcErrorIn(error);
+export function isMemberUnreachableError(error: unknown): boolean {
+  const cause = findRpcErrorCause(error);
   if (cause?.code !== Code.Unavailable && cause?.code !== Code.Canceled) return false;
-  return (['unknown', 'stopped', 'contextCanceled'] as const).some((reason) => reason === reasonOf(cause.status));
+  return (['unknown', 'stopped', 'contextCanceled'] as const).some((reason) => reason === etcdErrorName(cause.status));
 }

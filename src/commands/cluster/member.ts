@@ -1,65 +1,65 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { consistency } from '../cli/globals.ts';
+import { consistencyFlag } from '../cli/globals.ts';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
-import { reasonOf } from '../../client/errors.ts';
-import { isProxyList } from '../../client/members-of.ts';
-import { isUnserved, rpcErrorIn } from '../../client/portions.ts';
-import { spareOf, type Voting } from '../../client/spare.ts';
-import { type MemberPresence, mayRelyOn } from '../../client/presence.ts';
-import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { rpcFailure, rpcText } from '../cli/rpc-failure.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr, stdout } from '../process/output.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { isGrpcProxyMemberList } from '../../client/members-of.ts';
+import { isTimeoutOrUnavailable, findRpcErrorCause } from '../../client/portions.ts';
+import { faultTolerance, type QuorumParticipant } from '../../client/spare.ts';
+import { type MemberPresence, canCountOnForQuorum } from '../../client/presence.ts';
+import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { type Told, told } from '../printers/kinds.ts';
-import { hexId } from '../printers/simple.ts';
-import { parsed, parseUint64 } from '../text/go-numbers.ts';
+import { type ResponseWithMessage, responseWithMessage } from '../printers/kinds.ts';
+import { formatUnpaddedHexId } from '../printers/simple.ts';
+import { mapNumberParseError, parseUint64 } from '../text/go-numbers.ts';
 import { quote } from '../text/quote.ts';
-import { clientOf } from './each-endpoint.ts';
-import { isLost, listMembers, trueMembers } from './list-members.ts';
+import { createEndpointClient } from './each-endpoint.ts';
+import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from './list-members.ts';
 import { promoteLearner } from './promote.ts';
-import { electionMs, presentOf, type SpareChange, spareChange } from './spare-change.ts';
+import { electionGraceMs, probeMemberPresence, type FaultToleranceChange, computeFaultToleranceChange } from './spare-change.ts';
 import { checkPeerUrls } from './urls.ts';
 
-const pad16 = (id: bigint): string => hexId(id).padStart(16, ' ');
+const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
 /** @param change  such as `ID removed from` */
-const tell = (inv: Invocation, change: string, response: Told['message'], type: string): void =>
-  inv.print('member', told(`Member ${change} cluster ${pad16(response.header?.clusterId ?? 0n)}`, response, type));
+const reportMemberChange = (inv: CommandInvocation, change: string, response: ResponseWithMessage['message'], type: string): void =>
+  inv.print('member', responseWithMessage(`Member ${change} cluster ${pad16(response.header?.clusterId ?? 0n)}`, response, type));
 
 /** @throws CommandError */
-function memberId(inv: Invocation): bigint {
+function memberId(inv: CommandInvocation): bigint {
   const text = inv.onlyArg('member ID is not provided');
-  return parsed(
+  return mapNumberParseError(
     () => parseUint64(text, 16),
-    (why) => badArgs(`bad member ID arg (${why}), expecting ID in Hex`),
+    (why) => badArgsError(`bad member ID arg (${why}), expecting ID in Hex`),
   );
 }
 
-function calledBy(members: readonly Member[], id: bigint): string {
+function memberLabel(members: readonly Member[], id: bigint): string {
   const found = members.find((m) => m.ID === id);
   return found === undefined ? ', which does not exist' : found.name === '' ? ', which has not started' : `, called ${found.name}`;
 }
 
 /** A planned change of the membership. */
-interface Change {
+interface MembershipChange {
   readonly deed: (members: readonly Member[]) => string;
   readonly items?: (members: readonly Member[]) => readonly string[];
-  readonly spare: (present: readonly MemberPresence[]) => SpareChange;
+  readonly spare: (present: readonly MemberPresence[]) => FaultToleranceChange;
   /** Suggests an alternative when fewer members may fail afterwards. */
-  readonly advice?: (change: SpareChange) => string;
+  readonly advice?: (change: FaultToleranceChange) => string;
   /** The peer URLs that a member gets, and the id of the member that must exist. */
-  readonly claims?: Claims;
+  readonly claims?: ClaimedMemberIdentity;
   /** Whether to ask on a terminal if all writes stop, since the change cannot be taken back then. */
   readonly asksIfStops?: boolean;
   /** Refuses the change, in scripts too. @throws CommandError */
   readonly check?: (present: readonly MemberPresence[]) => void;
 }
 
-interface Claims {
+interface ClaimedMemberIdentity {
   readonly id?: bigint;
   readonly peerURLs?: readonly string[];
 }
@@ -68,34 +68,34 @@ interface Claims {
  * Lets a dry run refuse what the cluster would: an unknown id, and the peer URL of another member.
  * @throws CommandError
  */
-function checkDryRun(inv: Invocation, members: readonly Member[], { id, peerURLs = [] }: Claims = {}): void {
+function checkDryRun(inv: CommandInvocation, members: readonly Member[], { id, peerURLs = [] }: ClaimedMemberIdentity = {}): void {
   if (!inv.flags.bool('dry-run')) return;
-  if (id !== undefined && !members.some((m) => m.ID === id)) throw rpcFailure(new RpcError(errors.memberNotFound));
+  if (id !== undefined && !members.some((m) => m.ID === id)) throw rpcErrorToCommandError(new RpcError(errors.memberNotFound));
   if (members.some((m) => m.ID !== id && m.peerURLs.some((url) => peerURLs.includes(url))))
-    throw rpcFailure(new RpcError(errors.peerURLExist));
+    throw rpcErrorToCommandError(new RpcError(errors.peerURLExist));
 }
 
 /** Leaves out the endpoints of members that are cut off: a change that is sent there only times out. */
-async function avoidCutOff(inv: Invocation, present: readonly MemberPresence[]): Promise<void> {
+async function excludePartitionedEndpoints(inv: CommandInvocation, present: readonly MemberPresence[]): Promise<void> {
   const client = await inv.client();
   const others = client.endpoints.filter((endpoint) => !present.some((m) => m.presence === 'cut-off' && m.endpoint === endpoint));
   if (others.length > 0 && others.length < client.endpoints.length) client.endpoints = others;
 }
 
 function notListed(error: unknown): CommandError {
-  const cause = rpcErrorIn(error);
-  return new CommandError(ExitCode.Error, `nothing was done: the members could not be listed: ${rpcText(cause)}`, { cause });
+  const cause = findRpcErrorCause(error);
+  return new CommandError(ExitCode.Error, `nothing was done: the members could not be listed: ${formatRpcError(cause)}`, { cause });
 }
 
 /**
  * Says how many members may fail before and after the change. Always shown with a confirmation;
  * otherwise on a terminal, if the number decreases.
  */
-async function mayChange(inv: Invocation, { deed, items, spare, advice = () => '', claims, asksIfStops, check }: Change): Promise<boolean> {
-  const survey = async (): Promise<{ members: readonly Member[]; present: readonly MemberPresence[]; change: SpareChange }> => {
-    const { members, header } = await trueMembers(inv);
+async function confirmMembershipChange(inv: CommandInvocation, { deed, items, spare, advice = () => '', claims, asksIfStops, check }: MembershipChange): Promise<boolean> {
+  const survey = async (): Promise<{ members: readonly Member[]; present: readonly MemberPresence[]; change: FaultToleranceChange }> => {
+    const { members, header } = await listMembersRejectingProxy(inv);
     checkDryRun(inv, members, claims);
-    const present = await presentOf(inv, members, header?.clusterId ?? 0n);
+    const present = await probeMemberPresence(inv, members, header?.clusterId ?? 0n);
     const change = spare(present);
     return { members, present, change: { ...change, text: `${change.text}${change.isWorse ? advice(change) : ''}` } };
   };
@@ -106,27 +106,27 @@ async function mayChange(inv: Invocation, { deed, items, spare, advice = () => '
   const surveyed = looksFirst ? survey() : undefined;
   const found = await surveyed?.catch((error: unknown) => {
     // After an election, the change might get through although the list did not.
-    if (check !== undefined && isUnserved(error)) throw notListed(error);
+    if (check !== undefined && isTimeoutOrUnavailable(error)) throw notListed(error);
     return undefined;
   });
   if (found !== undefined) {
     check?.(found.present);
-    await avoidCutOff(inv, found.present);
+    await excludePartitionedEndpoints(inv, found.present);
   }
   let told = false;
-  const look = async (): Promise<Outlook> => {
+  const look = async (): Promise<ActionPreview> => {
     told = true;
     const { members, change } = await (surveyed ?? survey());
     return { deed: deed(members), items: [...(items?.(members) ?? []), change.text] };
   };
-  if (!(await mayProceed(inv, look, { weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual' }))) return false;
-  if (!told && isWatched && found?.change.isWorse === true) stderr(`Warning: ${found.change.text}\n`);
+  if (!(await confirmWithPreview(inv, look, { weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual' }))) return false;
+  if (!told && isWatched && found?.change.isWorse === true) writeStderr(`Warning: ${found.change.text}\n`);
   return true;
 }
 
 /** A new voter counts towards the majority at once, but takes part only once it runs. */
-const withNewVoter = (present: readonly Voting[]): SpareChange =>
-  spareChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
+const withNewVoter = (present: readonly QuorumParticipant[]): FaultToleranceChange =>
+  computeFaultToleranceChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
 
 const peerUrls: FlagSpec = { name: 'peer-urls', type: 'string', value: 'URLS', usage: 'peer URLs of the member, separated by commas' };
 
@@ -142,35 +142,35 @@ const add: CommandSpec = {
     { command: 'member add m4 --peer-urls=http://10.0.0.4:2380', about: 'a voter' },
     { command: 'member add m4 --learner --peer-urls=http://10.0.0.4:2380', about: 'a learner, to be promoted when it has caught up' },
   ],
-  flags: [{ name: 'learner', type: 'bool', usage: 'add it as a learner, which has no vote' }, peerUrls, ...guardFlags],
+  flags: [{ name: 'learner', type: 'bool', usage: 'add it as a learner, which has no vote' }, peerUrls, ...confirmationFlags],
   async run(inv) {
     const [name] = inv.args;
-    if (name === undefined) throw badArgs('member name not provided');
+    if (name === undefined) throw badArgsError('member name not provided');
     if (inv.args.length > 1)
-      throw badArgs(
+      throw badArgsError(
         /^https?:/.test(inv.args[1] ?? '') ? `too many arguments, did you mean --peer-urls=${inv.args[1]}` : 'too many arguments',
       );
     const urls = inv.flags.string('peer-urls');
-    if (urls === '') throw badArgs('member peer urls not provided');
+    if (urls === '') throw badArgsError('member peer urls not provided');
     const learner = inv.flags.bool('learner');
     await inv.client();
     // Before the outlook, so that a dry run refuses what the run would.
     const peerURLs = checkPeerUrls(urls.split(','));
-    const change: Change = {
+    const change: MembershipChange = {
       deed: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
-      spare: (present) => (learner ? spareChange(present, present) : withNewVoter(present)),
+      spare: (present) => (learner ? computeFaultToleranceChange(present, present) : withNewVoter(present)),
       advice: ({ stops }) => `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
       claims: { peerURLs },
       asksIfStops: true,
     };
-    if (!(await mayChange(inv, change))) return;
+    if (!(await confirmMembershipChange(inv, change))) return;
     const response = await inv.call(Cluster.memberAdd, { peerURLs, isLearner: learner });
     const id = response.member?.ID ?? 0n;
     const { format } = await inv.printer();
-    tell(inv, `${pad16(id)} added ${learner ? 'as learner ' : ''}to`, response, 'MemberAddResponse');
+    reportMemberChange(inv, `${pad16(id)} added ${learner ? 'as learner ' : ''}to`, response, 'MemberAddResponse');
     if (format !== 'simple') return;
     const initial = response.members.flatMap((m) => m.peerURLs.map((u) => `${m.ID === id ? name : m.name}=${u}`));
-    stdout(
+    writeStdout(
       `\nETCD_NAME=${quote(name)}\nETCD_INITIAL_CLUSTER=${quote(initial.join(','))}\n` +
         `ETCD_INITIAL_ADVERTISE_PEER_URLS=${quote(urls)}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
     );
@@ -186,7 +186,7 @@ const list: CommandSpec = {
     { command: 'member list -w table', about: 'as a table' },
     { command: 'member list --consistency=s', about: 'as the asked member knows it, even without a majority' },
   ],
-  flags: [consistency],
+  flags: [consistencyFlag],
   async run(inv) {
     const consistency = inv.flags.string('consistency');
     if (consistency !== 'l' && consistency !== 's')
@@ -197,11 +197,11 @@ const list: CommandSpec = {
 };
 
 /** How far a learner lags behind its leader, as text. */
-async function lagOf(inv: Invocation, id: bigint): Promise<string> {
+async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<string> {
   const indexOf = async (member: Member | undefined): Promise<{ readonly leader: bigint; readonly index: number }> => {
     const [endpoint] = member?.clientURLs ?? [];
     if (endpoint === undefined) throw new CommandError(ExitCode.BadConnection, 'it tells no address for clients');
-    const client = await clientOf(inv, endpoint);
+    const client = await createEndpointClient(inv, endpoint);
     try {
       const { leader, raftIndex } = await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
       return { leader, index: raftIndex };
@@ -226,31 +226,31 @@ async function lagOf(inv: Invocation, id: bigint): Promise<string> {
  * @throws CommandError also if a gRPC proxy answers, through which that cannot be seen, unless
  * `--yes` says that it runs
  */
-async function checkRuns(inv: Invocation, id: bigint): Promise<void> {
+async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<void> {
   const { members, header } = await listMembers(inv);
-  if (isProxyList(members)) {
+  if (isGrpcProxyMemberList(members)) {
     if (inv.flags.bool('yes')) return;
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')}, through which it cannot be seen whether ${hexId(id)} runs; if not, its vote would be missed. Give the endpoints of members, or --yes if it certainly runs`,
+      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')}, through which it cannot be seen whether ${formatUnpaddedHexId(id)} runs; if not, its vote would be missed. Give the endpoints of members, or --yes if it certainly runs`,
     );
   }
   const learner = members.find((m) => m.ID === id);
   if (learner?.isLearner !== true && inv.flags.bool('dry-run'))
-    throw rpcFailure(new RpcError(learner === undefined ? errors.memberNotFound : errors.memberNotLearner));
+    throw rpcErrorToCommandError(new RpcError(learner === undefined ? errors.memberNotFound : errors.memberNotLearner));
   if (learner?.name === '' && learner.clientURLs.length === 0 && inv.flags.bool('dry-run'))
-    throw rpcFailure(new RpcError(errors.learnerNotReady));
+    throw rpcErrorToCommandError(new RpcError(errors.learnerNotReady));
   // The cluster itself refuses a learner that never started, since it has no log entries yet.
   if (learner?.isLearner !== true || learner.name === '') return;
   const look = async (): Promise<MemberPresence | undefined> =>
-    (await presentOf(inv, members, header?.clusterId ?? 0n)).find((m) => m.id === id);
+    (await probeMemberPresence(inv, members, header?.clusterId ?? 0n)).find((m) => m.id === id);
   let found = await look();
   if (found?.presence === 'cut-off') {
-    await pause(electionMs);
+    await pause(electionGraceMs);
     found = await look();
   }
-  if (found === undefined || mayRelyOn(found)) return;
-  const name = found.name === '' ? hexId(id) : found.name;
+  if (found === undefined || canCountOnForQuorum(found)) return;
+  const name = found.name === '' ? formatUnpaddedHexId(id) : found.name;
   throw new CommandError(
     ExitCode.Error,
     found.presence === 'gone'
@@ -268,29 +268,29 @@ const promote: CommandSpec = {
     { command: 'member promote 8e9e05c52164694d', about: 'by its id' },
     { command: 'member promote 8e9e05c52164694d -w json', about: 'with the members afterwards as JSON' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
-    const change: Change = {
-      deed: (members) => `give member ${hexId(id)}${calledBy(members, id)}, its vote`,
+    const change: MembershipChange = {
+      deed: (members) => `give member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, its vote`,
       spare: (present) =>
-        spareChange(
+        computeFaultToleranceChange(
           present,
           present.map((m) => (m.id === id ? { ...m, learner: false } : m)),
         ),
     };
     // A dry run refuses what the run would.
-    if (inv.flags.bool('dry-run')) await checkRuns(inv, id);
-    if (!(await mayChange(inv, change))) return;
-    if (inv.isTsetcd) await checkRuns(inv, id);
+    if (inv.flags.bool('dry-run')) await checkLearnerRunning(inv, id);
+    if (!(await confirmMembershipChange(inv, change))) return;
+    if (inv.isTsetcd) await checkLearnerRunning(inv, id);
     const response = await promoteLearner(inv, id).catch(async (error: unknown) => {
-      const cause = rpcErrorIn(error);
-      if (inv.isTsetcd && cause !== undefined && reasonOf(cause.status) === 'learnerNotReady')
-        Object.assign(cause, { hint: await lagOf(inv, id) });
+      const cause = findRpcErrorCause(error);
+      if (inv.isTsetcd && cause !== undefined && etcdErrorName(cause.status) === 'learnerNotReady')
+        Object.assign(cause, { hint: await describeLearnerLag(inv, id) });
       throw error;
     });
-    tell(inv, `${pad16(id)} promoted in`, response, 'MemberPromoteResponse');
+    reportMemberChange(inv, `${pad16(id)} promoted in`, response, 'MemberPromoteResponse');
   },
 };
 
@@ -300,14 +300,14 @@ const promote: CommandSpec = {
  * A member whose state is unknown counts as running here, unless it hangs.
  * @throws CommandError
  */
-function checkMajorityStays(present: readonly MemberPresence[], id: bigint): void {
-  const now = present.map((m) => ({ ...m, takesPart: mayRelyOn(m) }));
+function checkQuorumRemains(present: readonly MemberPresence[], id: bigint): void {
+  const now = present.map((m) => ({ ...m, takesPart: canCountOnForQuorum(m) }));
   const after = now.filter((m) => m.id !== id);
   // The cluster itself refuses to remove its last voter.
-  if (spareOf(now) < 0 || spareOf(after) >= 0 || after.every((m) => m.learner)) return;
+  if (faultTolerance(now) < 0 || faultTolerance(after) >= 0 || after.every((m) => m.learner)) return;
   throw new CommandError(
     ExitCode.Error,
-    `nothing was done: ${spareChange(now, after).text}. \`doctor\` says what to mend first. If that is meant: --writes-may-stop`,
+    `nothing was done: ${computeFaultToleranceChange(now, after).text}. \`doctor\` says what to mend first. If that is meant: --writes-may-stop`,
   );
 }
 
@@ -325,31 +325,31 @@ const remove: CommandSpec = {
   ],
   flags: [
     { name: 'writes-may-stop', type: 'bool', usage: 'go on although the remaining members cannot write', tsetcdOnly: true },
-    ...guardFlags,
+    ...confirmationFlags,
   ],
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
-    const change: Change = {
-      deed: (members) => `remove member ${hexId(id)}${calledBy(members, id)}, from a cluster of ${members.length}`,
+    const change: MembershipChange = {
+      deed: (members) => `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
       items: (members) => members.find((m) => m.ID === id)?.peerURLs ?? [],
       spare: (present) =>
-        spareChange(
+        computeFaultToleranceChange(
           present,
           present.filter((m) => m.id !== id),
         ),
       claims: { id },
-      ...(inv.flags.bool('writes-may-stop') ? {} : { check: (present) => checkMajorityStays(present, id) }),
+      ...(inv.flags.bool('writes-may-stop') ? {} : { check: (present) => checkQuorumRemains(present, id) }),
     };
-    if (!(await mayChange(inv, change))) return;
+    if (!(await confirmMembershipChange(inv, change))) return;
     const response = await inv.call(Cluster.memberRemove, { ID: id }).catch(async (error: unknown) => {
       // An etcd that is asked to remove itself often stops before it answers.
-      if (!inv.isTsetcd || !isLost(error)) throw error;
-      const now = await trueMembers(inv).catch(() => undefined);
+      if (!inv.isTsetcd || !isMemberUnreachableError(error)) throw error;
+      const now = await listMembersRejectingProxy(inv).catch(() => undefined);
       if (now === undefined || now.members.some((m) => m.ID === id)) throw error;
       return now;
     });
-    tell(inv, `${pad16(id)} removed from`, response, 'MemberRemoveResponse');
+    reportMemberChange(inv, `${pad16(id)} removed from`, response, 'MemberRemoveResponse');
   },
 };
 
@@ -362,27 +362,27 @@ const update: CommandSpec = {
     { command: 'member update 8e9e05c52164694d --peer-urls=https://10.0.0.1:2380', about: 'a new address' },
     { command: 'member update 8e9e05c52164694d --peer-urls=http://a:2380,http://b:2380', about: 'several' },
   ],
-  flags: [peerUrls, ...guardFlags],
+  flags: [peerUrls, ...confirmationFlags],
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
     const urls = inv.flags.string('peer-urls');
-    if (urls === '') throw badArgs('member peer urls not provided');
+    if (urls === '') throw badArgsError('member peer urls not provided');
     await inv.client();
     const peerURLs = checkPeerUrls(urls.split(','));
-    const look = async (): Promise<Outlook> => {
-      const { members } = await trueMembers(inv);
+    const look = async (): Promise<ActionPreview> => {
+      const { members } = await listMembersRejectingProxy(inv);
       checkDryRun(inv, members, { id, peerURLs });
       const before = members.find((m) => m.ID === id)?.peerURLs.join(',') ?? 'none';
-      return { deed: `have the others reach member ${hexId(id)}${calledBy(members, id)}, at ${urls} instead of ${before}` };
+      return { deed: `have the others reach member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, at ${urls} instead of ${before}` };
     };
-    if (!(await mayProceed(inv, look))) return;
+    if (!(await confirmWithPreview(inv, look))) return;
     const response = await inv.call(Cluster.memberUpdate, { ID: id, peerURLs });
-    tell(inv, `${pad16(id)} updated in`, response, 'MemberUpdateResponse');
+    reportMemberChange(inv, `${pad16(id)} updated in`, response, 'MemberUpdateResponse');
   },
 };
 
-export const member: CommandSpec = {
+export const memberCommand: CommandSpec = {
   name: 'member',
   group: 'Cluster maintenance commands',
   summary: 'List and change the members',

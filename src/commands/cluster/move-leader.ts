@@ -1,16 +1,16 @@
 import { Maintenance } from '../../api/gen/methods.ts';
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { RpcError } from '../../api/status.ts';
-import { badArgs } from '../process/exit.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import { rpcFailure } from '../cli/rpc-failure.ts';
+import { badArgsError } from '../process/exit.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { told } from '../printers/kinds.ts';
-import { hexId } from '../printers/simple.ts';
-import { parsed, parseUint64 } from '../text/go-numbers.ts';
-import { clientOf } from './each-endpoint.ts';
+import { responseWithMessage } from '../printers/kinds.ts';
+import { formatUnpaddedHexId } from '../printers/simple.ts';
+import { mapNumberParseError, parseUint64 } from '../text/go-numbers.ts';
+import { createEndpointClient } from './each-endpoint.ts';
 
-export const moveLeader: CommandSpec = {
+export const moveLeaderCommand: CommandSpec = {
   name: 'move-leader',
   args: '<memberID>',
   group: 'Cluster maintenance commands',
@@ -23,14 +23,14 @@ export const moveLeader: CommandSpec = {
   complete: ['members'],
   async run(inv) {
     const text = inv.onlyArg('move-leader command needs 1 argument');
-    const target = parsed(() => parseUint64(text, 16), badArgs);
+    const target = mapNumberParseError(() => parseUint64(text, 16), badArgsError);
     inv.readEnvironment();
-    const { endpoints } = await clientOptions(inv.flags);
+    const { endpoints } = await clientOptionsFromFlags(inv.flags);
     await inv.client();
     const options = { timeoutMs: inv.commandTimeoutMs };
     let firstFailure: Error | undefined;
     for (const endpoint of endpoints) {
-      const client = await clientOf(inv, endpoint);
+      const client = await createEndpointClient(inv, endpoint);
       let status: StatusResponse | undefined;
       try {
         status = await client.call(Maintenance.status, {}, options);
@@ -39,19 +39,19 @@ export const moveLeader: CommandSpec = {
           continue;
         }
         const response = await client.call(Maintenance.moveLeader, { targetID: target }, options);
-        const words = `Leadership transferred from ${hexId(status.leader)} to ${hexId(target)}`;
-        inv.print('moveLeader', told(words, response, 'MoveLeaderResponse'));
+        const words = `Leadership transferred from ${formatUnpaddedHexId(status.leader)} to ${formatUnpaddedHexId(target)}`;
+        inv.print('moveLeader', responseWithMessage(words, response, 'MoveLeaderResponse'));
         return;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         client.close();
         // Leadership is often moved while a member is down, so try the other endpoints. etcdctl
         // stops at the first one that fails.
-        if (status !== undefined || !inv.isTsetcd) throw rpcFailure(error);
-        firstFailure ??= rpcFailure(error);
+        if (status !== undefined || !inv.isTsetcd) throw rpcErrorToCommandError(error);
+        firstFailure ??= rpcErrorToCommandError(error);
       }
     }
     if (firstFailure !== undefined) throw firstFailure;
-    throw badArgs(`no leader endpoint given at [${endpoints.join(' ')}]`);
+    throw badArgsError(`no leader endpoint given at [${endpoints.join(' ')}]`);
   },
 };

@@ -1,21 +1,21 @@
 import type { MemberPromoteResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';
-import { isLeadersError } from '../../client/leaders-error.ts';
-import { rpcErrorIn } from '../../client/portions.ts';
-import { whoIsThere } from '../../client/who-is-there.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { isForwardedPromoteError } from '../../client/leaders-error.ts';
+import { findRpcErrorCause } from '../../client/portions.ts';
+import { checkCluster } from '../../client/who-is-there.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 
 /** Gives a learner its vote. Asks the leader itself when a follower cannot. @throws CommandError */
-export async function promoteLearner(inv: Invocation, ID: bigint): Promise<MemberPromoteResponse> {
+export async function promoteLearner(inv: CommandInvocation, ID: bigint): Promise<MemberPromoteResponse> {
   try {
     return await inv.call(Cluster.memberPromote, { ID });
   } catch (error) {
-    if (!inv.isTsetcd || !isLeadersError(rpcErrorIn(error))) throw error;
+    if (!inv.isTsetcd || !isForwardedPromoteError(findRpcErrorCause(error))) throw error;
     const client = await inv.client();
     const { endpoints } = client;
     // A gRPC proxy does not tell who leads.
-    const found = await whoIsThere({ ...(await clientOptions(inv.flags)), endpoints }).catch(() => undefined);
+    const found = await checkCluster({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }).catch(() => undefined);
     const endpoint = found?.members.find((m) => m.id === found.leader)?.endpoint;
     if (endpoint === undefined) throw error;
     client.endpoints = [endpoint];

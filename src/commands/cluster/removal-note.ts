@@ -7,9 +7,9 @@
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { userFolder } from '../cli/contexts.ts';
+import { xdgUserDirectory } from '../cli/contexts.ts';
 
-export interface Removal {
+export interface MemberRemovalKey {
   readonly cluster: string;
   /** The old member as the user named it. */
   readonly old: string;
@@ -17,7 +17,7 @@ export interface Removal {
   readonly urls: readonly string[];
 }
 
-export interface Noted {
+export interface MemberRemovalRecord {
   /** Peer URLs of the new member, as they were given then. */
   readonly urls: readonly string[];
   /** The id of the removed member, in hexadecimal; empty in notes of earlier versions. */
@@ -30,16 +30,16 @@ export interface Noted {
   readonly clientUrls?: readonly string[] | undefined;
 }
 
-const folderOf = (env: NodeJS.ProcessEnv): string | undefined => {
-  const folder = userFolder(env, 'CACHE');
+const recordDirectory = (env: NodeJS.ProcessEnv): string | undefined => {
+  const folder = xdgUserDirectory(env, 'CACHE');
   return folder === undefined ? undefined : join(folder, 'replacing');
 };
 
 /** The beginning of a file's name once the replacement is complete. */
-const doneMark = 'done-';
+const completedPrefix = 'done-';
 
-function fileOf({ cluster, old }: Omit<Removal, 'urls'>, env: NodeJS.ProcessEnv, mark = ''): string | undefined {
-  const folder = folderOf(env);
+function recordPath({ cluster, old }: Omit<MemberRemovalKey, 'urls'>, env: NodeJS.ProcessEnv, mark = ''): string | undefined {
+  const folder = recordDirectory(env);
   return folder === undefined ? undefined : join(folder, `${mark}${cluster}-${encodeURIComponent(old)}`);
 }
 
@@ -47,7 +47,7 @@ function fileOf({ cluster, old }: Omit<Removal, 'urls'>, env: NodeJS.ProcessEnv,
  * The file has four parts with an empty line between them: one line per URL; the id, and one line
  * per endpoint; one line per given endpoint; one line per client URL of the old member.
  */
-function read(file: string): Noted | undefined {
+function read(file: string): MemberRemovalRecord | undefined {
   let text: string;
   try {
     text = readFileSync(file, 'utf8');
@@ -56,12 +56,12 @@ function read(file: string): Noted | undefined {
   }
   const [head = '', tail = '', given, clientUrls] = text.split('\n\n');
   const [id = '', ...endpoints] = tail.split('\n');
-  return { urls: head.split('\n'), id, endpoints, given: linesOf(given), clientUrls: linesOf(clientUrls) };
+  return { urls: head.split('\n'), id, endpoints, given: splitLines(given), clientUrls: splitLines(clientUrls) };
 }
 
-const linesOf = (part: string | undefined): string[] | undefined => (part === undefined || part === '' ? undefined : part.split('\n'));
+const splitLines = (part: string | undefined): string[] | undefined => (part === undefined || part === '' ? undefined : part.split('\n'));
 
-function write(file: string | undefined, { urls }: Removal, { id, endpoints, given = [], clientUrls = [] }: Omit<Noted, 'urls'>): void {
+function write(file: string | undefined, { urls }: MemberRemovalKey, { id, endpoints, given = [], clientUrls = [] }: Omit<MemberRemovalRecord, 'urls'>): void {
   if (file === undefined) return;
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
@@ -71,13 +71,13 @@ function write(file: string | undefined, { urls }: Removal, { id, endpoints, giv
   }
 }
 
-export function noteRemoval(removal: Removal, noted: Omit<Noted, 'urls'>, env: NodeJS.ProcessEnv): void {
-  write(fileOf(removal, env), removal, noted);
+export function saveMemberRemovalRecord(removal: MemberRemovalKey, noted: Omit<MemberRemovalRecord, 'urls'>, env: NodeJS.ProcessEnv): void {
+  write(recordPath(removal, env), removal, noted);
 }
 
 /** The note about this old member, even if the new one had other URLs at that time. */
-export function removalNote(removal: Omit<Removal, 'urls'>, env: NodeJS.ProcessEnv): Noted | undefined {
-  const file = fileOf(removal, env);
+export function readMemberRemovalRecord(removal: Omit<MemberRemovalKey, 'urls'>, env: NodeJS.ProcessEnv): MemberRemovalRecord | undefined {
+  const file = recordPath(removal, env);
   return file === undefined ? undefined : read(file);
 }
 
@@ -86,17 +86,17 @@ export function removalNote(removal: Omit<Removal, 'urls'>, env: NodeJS.ProcessE
  * Members of different clusters often have the same name, so the new member's URLs and the given
  * endpoints must be the same, too: otherwise another cluster than the given one would be changed.
  */
-export function notedEndpoints(
-  { old, urls }: Omit<Removal, 'cluster'>,
+export function readRemovalRecordEndpoints(
+  { old, urls }: Omit<MemberRemovalKey, 'cluster'>,
   given: readonly string[],
   env: NodeJS.ProcessEnv,
 ): readonly string[] {
-  const folder = folderOf(env);
+  const folder = recordDirectory(env);
   if (folder === undefined) return [];
-  const isSame = (noted: Noted): boolean =>
+  const isSame = (noted: MemberRemovalRecord): boolean =>
     noted.urls.join() === urls.join() && (noted.given === undefined || given.every((e) => noted.given?.includes(e)));
   try {
-    const files = readdirSync(folder).filter((name) => name.replace(doneMark, '').replace(/^[0-9a-f]+-/, '') === encodeURIComponent(old));
+    const files = readdirSync(folder).filter((name) => name.replace(completedPrefix, '').replace(/^[0-9a-f]+-/, '') === encodeURIComponent(old));
     const found = files.flatMap((name) => read(join(folder, name)) ?? []).filter(isSame);
     // With notes of several clusters, it is unclear which one is meant.
     return found.length === 1 ? (found[0]?.endpoints ?? []) : [];
@@ -109,8 +109,8 @@ export function notedEndpoints(
  * Ends the note of a complete replacement.
  * @param now  where the cluster is now, when the given endpoints do not lead there any more
  */
-export function forgetRemoval(removal: Removal, env: NodeJS.ProcessEnv, now?: Omit<Noted, 'urls'>): void {
-  const file = fileOf(removal, env);
+export function completeMemberRemovalRecord(removal: MemberRemovalKey, env: NodeJS.ProcessEnv, now?: Omit<MemberRemovalRecord, 'urls'>): void {
+  const file = recordPath(removal, env);
   if (file !== undefined) rmSync(file, { force: true });
-  if (now !== undefined) write(fileOf(removal, env, doneMark), removal, now);
+  if (now !== undefined) write(recordPath(removal, env, completedPrefix), removal, now);
 }

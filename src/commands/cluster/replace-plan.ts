@@ -6,32 +6,32 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Code, type ErrorName } from '../../api/status.ts';
 import { leadsOwnCluster } from '../../client/cluster-health.ts';
-import { reasonOf } from '../../client/errors.ts';
-import { isLeadersError } from '../../client/leaders-error.ts';
-import { reasonIn, rpcErrorIn } from '../../client/portions.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { isForwardedPromoteError } from '../../client/leaders-error.ts';
+import { findEtcdErrorName, findRpcErrorCause } from '../../client/portions.ts';
 import type { MemberPresence } from '../../client/presence.ts';
 import type { ClusterHealth } from '../../client/who-is-there.ts';
-import type { Outlook } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { hexId } from '../printers/simple.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { printable, toBytes } from '../text/quote.ts';
-import { trueMembers } from './list-members.ts';
-import { notedEndpoints, type Removal, removalNote } from './removal-note.ts';
-import { electionMs, healthNow, type SpareChange, spareChange } from './spare-change.ts';
+import type { ActionPreview } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { formatUnpaddedHexId } from '../printers/simple.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { listMembersRejectingProxy } from './list-members.ts';
+import { readRemovalRecordEndpoints, type MemberRemovalKey, readMemberRemovalRecord } from './removal-note.ts';
+import { electionGraceMs, probeClusterHealth, type FaultToleranceChange, computeFaultToleranceChange } from './spare-change.ts';
 
-export const shown = (text: string): string => printable(toBytes(text));
+export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 
-export const strayText = ({ ID, peerURLs }: Member): string =>
-  `${hexId(ID)} at ${peerURLs.join(',')}, which was added before and never started`;
+export const describeStrayMember = ({ ID, peerURLs }: Member): string =>
+  `${formatUnpaddedHexId(ID)} at ${peerURLs.join(',')}, which was added before and never started`;
 
-export interface Look {
+export interface MembershipView {
   readonly members: readonly Member[];
   readonly clusterId: bigint;
 }
 
 /** The next step, judging by the state of the members. */
-export interface Plan extends Look {
+export interface ReplacementPlan extends MembershipView {
   /** Undefined when it was removed already. */
   readonly old: Member | undefined;
   /** Undefined when it is to be added. */
@@ -44,11 +44,11 @@ export interface Plan extends Look {
   readonly oldClientUrls: readonly string[];
   readonly health: readonly MemberPresence[];
   readonly was: MemberPresence | undefined;
-  readonly change: SpareChange;
+  readonly change: FaultToleranceChange;
 }
 
-export class Planner {
-  readonly #inv: Invocation;
+export class ReplacementPlanner {
+  readonly #inv: CommandInvocation;
   /** The old member as the user named it. */
   readonly old: string;
   /** Peer URLs of the new member. */
@@ -57,57 +57,57 @@ export class Planner {
   /** The endpoints of the command line; those that are asked may change. */
   given: readonly string[] = [];
 
-  constructor(inv: Invocation, old: string, urls: readonly string[]) {
+  constructor(inv: CommandInvocation, old: string, urls: readonly string[]) {
     this.#inv = inv;
     this.old = old;
     this.urls = urls;
     this.name = inv.flags.string('name');
   }
 
-  noteOf({ clusterId }: Look): Removal {
-    return { cluster: hexId(clusterId), old: this.old, urls: this.urls };
+  removalKey({ clusterId }: MembershipView): MemberRemovalKey {
+    return { cluster: formatUnpaddedHexId(clusterId), old: this.old, urls: this.urls };
   }
 
-  async plan(): Promise<Plan> {
-    const { members, clusterId } = await this.#firstLook();
-    const last = removalNote(this.noteOf({ members, clusterId }), this.#inv.program.env);
-    const named = this.#oldOf(members);
+  async plan(): Promise<ReplacementPlan> {
+    const { members, clusterId } = await this.#fetchInitialMembership();
+    const last = readMemberRemovalRecord(this.removalKey({ members, clusterId }), this.#inv.program.env);
+    const named = this.#findOldMember(members);
     const isNoted = last?.urls.join() === this.urls.join();
-    const isAnother = last !== undefined && last.id !== '' && named !== undefined && last.id !== hexId(named.ID);
+    const isAnother = last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
     // A member with the same name and the new URLs, but another id, is already the new one, unless
     // it has been lost as well since it got its vote.
     const isNext =
       isNoted &&
       isAnother &&
-      this.nextOf([named]) !== undefined &&
-      !isLost((await this.#healthOf({ members, clusterId }, named)).members, named);
+      this.findSuccessor([named]) !== undefined &&
+      !isMemberDown((await this.#probeHealth({ members, clusterId }, named)).members, named);
     const old = isNext ? undefined : named;
     // The note about an earlier member of that name says nothing about this one.
     const noted = isNoted && (isNext || !isAnother) ? last : undefined;
-    const next = this.nextOf(members.filter((m) => m !== old));
+    const next = this.findSuccessor(members.filter((m) => m !== old));
     const stray = isNoted
       ? undefined
       : members.find((m) => m.name === '' && m.clientURLs.length === 0 && m.peerURLs.join() === last?.urls.join());
-    const seen = await this.#healthOf({ members, clusterId }, old);
+    const seen = await this.#probeHealth({ members, clusterId }, old);
     this.#checkOneCluster(members, seen);
     const { members: health } = seen;
-    if (old === undefined && next === undefined && noted === undefined && stray === undefined) throw this.#unknown(members);
+    if (old === undefined && next === undefined && noted === undefined && stray === undefined) throw this.#unknownMemberError(members);
     const was = health.find((m) => m.id === old?.ID);
     this.#checkNames(members, old, next, was);
-    const oldId = old === undefined ? (last?.id ?? '') : hexId(old.ID);
+    const oldId = old === undefined ? (last?.id ?? '') : formatUnpaddedHexId(old.ID);
     const oldClientUrls = old?.clientURLs ?? last?.clientUrls ?? [];
-    return { members, clusterId, old, next, stray, oldId, oldClientUrls, health, was, change: changeOf(health, was, next) };
+    return { members, clusterId, old, next, stray, oldId, oldClientUrls, health, was, change: computeToleranceChange(health, was, next) };
   }
 
   /** Looks twice before the old member counts as down. */
-  async #healthOf({ members, clusterId }: Look, old: Member | undefined): Promise<ClusterHealth> {
+  async #probeHealth({ members, clusterId }: MembershipView, old: Member | undefined): Promise<ClusterHealth> {
     const sinceMs = performance.now();
-    const health = await healthNow(this.#inv, members, clusterId);
+    const health = await probeClusterHealth(this.#inv, members, clusterId);
     const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
     if (!isDown) return health;
     // A machine that drops packets has taken that long already.
-    await pause(Math.max(0, sinceMs + electionMs - performance.now()));
-    return healthNow(this.#inv, members, clusterId);
+    await pause(Math.max(0, sinceMs + electionGraceMs - performance.now()));
+    return probeClusterHealth(this.#inv, members, clusterId);
   }
 
   /**
@@ -115,8 +115,8 @@ export class Planner {
    * another one may have stopped.
    * @throws CommandError if the question no longer fits the situation
    */
-  async checkAgain(plan: Plan): Promise<void> {
-    const stepsOf = (p: Plan): string => (this.outlook(p).items ?? []).map((item) => `  ${item}\n`).join('');
+  async checkAgain(plan: ReplacementPlan): Promise<void> {
+    const stepsOf = (p: ReplacementPlan): string => (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
     const now = stepsOf(await this.plan());
     if (now !== stepsOf(plan))
       throw new CommandError(
@@ -125,33 +125,33 @@ export class Planner {
       );
   }
 
-  async look(): Promise<Look> {
-    const { members, header } = await trueMembers(this.#inv);
+  async look(): Promise<MembershipView> {
+    const { members, header } = await listMembersRejectingProxy(this.#inv);
     return { members, clusterId: header?.clusterId ?? 0n };
   }
 
   /** If the given endpoints no longer answer, uses those that the same replacement noted. */
-  async #firstLook(): Promise<Look> {
+  async #fetchInitialMembership(): Promise<MembershipView> {
     const client = await this.#inv.client();
     if (this.given.length === 0) this.given = [...client.endpoints];
     try {
       return await this.look();
     } catch (error) {
-      const endpoints = isPassing(error) ? notedEndpoints(this, this.given, this.#inv.program.env) : [];
+      const endpoints = isTransientMembershipError(error) ? readRemovalRecordEndpoints(this, this.given, this.#inv.program.env) : [];
       if (endpoints.length === 0) throw error;
       client.endpoints = endpoints;
       return this.look();
     }
   }
 
-  #oldOf(members: readonly Member[]): Member | undefined {
+  #findOldMember(members: readonly Member[]): Member | undefined {
     const named = members.filter((m) => m.name === this.old);
     if (named.length > 1)
-      throw badArgs(`there are ${named.length} members called ${shown(this.old)}: give the id of the one that is meant`);
-    return named[0] ?? members.find((m) => hexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
+      throw badArgsError(`there are ${named.length} members called ${toPrintableText(this.old)}: give the id of the one that is meant`);
+    return named[0] ?? members.find((m) => formatUnpaddedHexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
   }
 
-  nextOf(members: readonly Member[]): Member | undefined {
+  findSuccessor(members: readonly Member[]): Member | undefined {
     return members.find((m) => [...m.peerURLs].sort().join() === this.urls.join());
   }
 
@@ -166,7 +166,7 @@ export class Planner {
     const elsewhere = [...health.filter(leadsOwnCluster), ...led.filter((s) => !members.some((m) => m.ID === s.status?.leader))];
     const other = elsewhere.find(({ endpoint = '' }) => this.given.includes(endpoint));
     if (other === undefined) return;
-    const names = members.map((m) => (m.name === '' ? hexId(m.ID) : shown(m.name))).join(', ');
+    const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
     throw new CommandError(
       ExitCode.Error,
       `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced to go on alone. ` +
@@ -180,52 +180,52 @@ export class Planner {
    */
   #checkNames(members: readonly Member[], old: Member | undefined, next: Member | undefined, was: MemberPresence | undefined): void {
     if (next !== undefined && next.name !== '' && next.name !== this.name)
-      throw badArgs(
-        `${this.urls.join(',')} are the peer URLs of ${shown(next.name)}, which is a member already: give those of ${shown(this.name)}`,
+      throw badArgsError(
+        `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give those of ${toPrintableText(this.name)}`,
       );
     const taken = members.find((m) => m !== next && m !== old && m.peerURLs.some((url) => this.urls.includes(url)));
     if (taken !== undefined)
-      throw badArgs(`${this.urls.join(',')}: some of these are peer URLs of ${shown(taken.name === '' ? hexId(taken.ID) : taken.name)}`);
+      throw badArgsError(`${this.urls.join(',')}: some of these are peer URLs of ${toPrintableText(taken.name === '' ? formatUnpaddedHexId(taken.ID) : taken.name)}`);
     const served = members.find((m) => m.clientURLs.some((url) => this.urls.includes(url)));
     if (served !== undefined)
-      throw badArgs(
-        `${this.urls.join(',')}: clients reach ${shown(served.name)} there; give the address at which the other members reach ${shown(this.name)}`,
+      throw badArgsError(
+        `${this.urls.join(',')}: clients reach ${toPrintableText(served.name)} there; give the address at which the other members reach ${toPrintableText(this.name)}`,
       );
     const namesake = members.find((m) => m.name === this.name && m !== next && m !== old);
     if (namesake !== undefined)
-      throw badArgs(
-        `there is a member called ${shown(this.name)} already, at ${namesake.peerURLs.join(',')}: give the new one another --name`,
+      throw badArgsError(
+        `there is a member called ${toPrintableText(this.name)} already, at ${namesake.peerURLs.join(',')}: give the new one another --name`,
       );
     if (old === undefined || was?.mayLive !== true) return;
     const isSamePlace = old.peerURLs.some((url) => this.urls.includes(url));
-    if (!isSamePlace && (old.name !== this.name || goesFirst(was))) return;
+    if (!isSamePlace && (old.name !== this.name || mustRemoveOldMemberFirst(was))) return;
     const same = isSamePlace
       ? `${this.urls.join(',')} are the peer URLs of the old member itself`
-      : `the old member itself is called ${shown(this.name)}`;
-    throw badArgs(
+      : `the old member itself is called ${toPrintableText(this.name)}`;
+    throw badArgsError(
       `${same}, which may still run${was.why === '' ? '' : ` (${was.why})`}: stop it first, if its machine or its disk is to be replaced; or give the new one its own --name and --peer-urls`,
     );
   }
 
-  checkSpare({ isWorse, text }: SpareChange): void {
+  checkFaultTolerance({ isWorse, text }: FaultToleranceChange): void {
     if (isWorse && !this.#inv.flags.bool('fewer-may-fail'))
       throw new CommandError(ExitCode.Error, `nothing was done: ${text}. If that is meant: --fewer-may-fail`);
   }
 
-  #unknown(members: readonly Member[]): CommandError {
-    const names = members.map((m) => (m.name === '' ? hexId(m.ID) : shown(m.name))).join(', ');
+  #unknownMemberError(members: readonly Member[]): CommandError {
+    const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
     return new CommandError(
       ExitCode.Error,
-      `no member ${shown(this.old)}; the cluster has ${names}. If it was taken out already, start the new one with tsetcd server --join, which does the rest`,
+      `no member ${toPrintableText(this.old)}; the cluster has ${names}. If it was taken out already, start the new one with tsetcd server --join, which does the rest`,
     );
   }
 
-  outlook({ members, was: old, stray, change }: Plan): Outlook {
-    const add = `add ${shown(this.name)} at ${this.urls.join(',')} as a learner, and give it its vote when it has caught up`;
-    const why = old === undefined || old.why === '' ? '' : old.presence === 'gone' ? ', which does not answer' : ` (${shown(old.why)})`;
-    const remove = `remove ${shown(this.old)}${why}`;
-    const anew = stray === undefined ? [add] : [`remove ${strayText(stray)}`, add];
-    const steps = old === undefined ? anew : goesFirst(old) ? [remove, ...anew] : [...anew, remove];
+  previewAction({ members, was: old, stray, change }: ReplacementPlan): ActionPreview {
+    const add = `add ${toPrintableText(this.name)} at ${this.urls.join(',')} as a learner, and give it its vote when it has caught up`;
+    const why = old === undefined || old.why === '' ? '' : old.presence === 'gone' ? ', which does not answer' : ` (${toPrintableText(old.why)})`;
+    const remove = `remove ${toPrintableText(this.old)}${why}`;
+    const anew = stray === undefined ? [add] : [`remove ${describeStrayMember(stray)}`, add];
+    const steps = old === undefined ? anew : mustRemoveOldMemberFirst(old) ? [remove, ...anew] : [...anew, remove];
     return { deed: `change a cluster of ${members.length}, in this order`, items: [...steps, change.text] };
   }
 }
@@ -235,20 +235,20 @@ export class Planner {
  * both, a cluster of three would need all its running members. A member in an unknown state counts
  * as running.
  */
-export const goesFirst = (old: MemberPresence | undefined): boolean => old !== undefined && (old.takesPart === false || old.learner);
+export const mustRemoveOldMemberFirst = (old: MemberPresence | undefined): boolean => old !== undefined && (old.takesPart === false || old.learner);
 
-const isLost = (health: readonly MemberPresence[], { ID }: Member): boolean =>
+const isMemberDown = (health: readonly MemberPresence[], { ID }: Member): boolean =>
   health.some((m) => m.id === ID && !m.learner && m.presence === 'gone');
 
-function changeOf(members: readonly MemberPresence[], old: MemberPresence | undefined, next: Member | undefined): SpareChange {
-  return spareChange(members, [...members.filter((m) => m !== old && m.id !== next?.ID), { learner: false, takesPart: true }]);
+function computeToleranceChange(members: readonly MemberPresence[], old: MemberPresence | undefined, next: Member | undefined): FaultToleranceChange {
+  return computeFaultToleranceChange(members, [...members.filter((m) => m !== old && m.id !== next?.ID), { learner: false, takesPart: true }]);
 }
 
 /** An etcd that stops, for example because it was removed, cancels the calls that it has. */
-const away: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
+const unreachableCodes: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
 
 /** Refusals that may pass with time; so may every Unavailable. */
-const passing: readonly (ErrorName | 'unknown')[] = [
+const transientErrors: readonly (ErrorName | 'unknown')[] = [
   'memberNotEnoughStarted',
   'memberNotEnoughStartedUnknown',
   'tooManyLearners',
@@ -260,10 +260,10 @@ const passing: readonly (ErrorName | 'unknown')[] = [
 ];
 
 /** Whether an error may pass with time. */
-export function isPassing(error: unknown): boolean {
-  const cause = rpcErrorIn(error);
-  return cause !== undefined && (passing.includes(reasonOf(cause.status)) || away.includes(cause.code) || isLeadersError(cause));
+export function isTransientMembershipError(error: unknown): boolean {
+  const cause = findRpcErrorCause(error);
+  return cause !== undefined && (transientErrors.includes(etcdErrorName(cause.status)) || unreachableCodes.includes(cause.code) || isForwardedPromoteError(cause));
 }
 
 /** Whether the cluster refuses a new member because some of its members are not connected. */
-export const isUnhealthy = (error: unknown): boolean => reasonIn(error) === 'unhealthy';
+export const isUnhealthyClusterError = (error: unknown): boolean => findEtcdErrorName(error) === 'unhealthy';

@@ -2,33 +2,33 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
-import { type MemberPresence, mayRelyOn } from '../../client/presence.ts';
-import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { progress } from '../cli/progress.ts';
+import { type MemberPresence, canCountOnForQuorum } from '../../client/presence.ts';
+import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { hexId } from '../printers/simple.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { clientOf } from './each-endpoint.ts';
-import { isLost } from './list-members.ts';
-import { forgetRemoval, noteRemoval } from './removal-note.ts';
-import { goesFirst, isPassing, isUnhealthy, Planner, shown, strayText } from './replace-plan.ts';
+import { formatUnpaddedHexId } from '../printers/simple.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { createEndpointClient } from './each-endpoint.ts';
+import { isMemberUnreachableError } from './list-members.ts';
+import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-note.ts';
+import { mustRemoveOldMemberFirst, isTransientMembershipError, isUnhealthyClusterError, ReplacementPlanner, toPrintableText, describeStrayMember } from './replace-plan.ts';
 import { promoteLearner } from './promote.ts';
-import { missedBy, presentOf } from './spare-change.ts';
-import { startLines } from '../text/start-lines.ts';
+import { peersMissingFromSuccessor, probeMemberPresence } from './spare-change.ts';
+import { formatMemberStartCommands } from '../text/start-lines.ts';
 import { checkPeerUrls } from './urls.ts';
 
 /**
  * How long to repeat a step that the cluster refuses, ms. Members that have just connected need
  * five seconds before they count as healthy.
  */
-const patienceMs = 30_000;
+const retryTimeoutMs = 30_000;
 const retryMs = 500;
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
 
-export const replace: CommandSpec = {
+export const clusterReplaceCommand: CommandSpec = {
   name: 'replace',
   args: '<old>',
   tsetcdOnly: true,
@@ -47,7 +47,7 @@ export const replace: CommandSpec = {
     { name: 'peer-urls', type: 'string', value: 'URLS', usage: 'peer URLs of the new member, separated by commas' },
     { name: 'for', type: 'duration', default: '15m', value: 'TIME', usage: 'wait so long for the new member; 0s: not at all' },
     { name: 'fewer-may-fail', type: 'bool', usage: 'go on although fewer members than now may fail afterwards' },
-    ...guardFlags,
+    ...confirmationFlags,
   ],
   required: ['name', 'peer-urls'],
   complete: ['members'],
@@ -56,34 +56,34 @@ export const replace: CommandSpec = {
     // Members that have not started have an empty name, and a variable that is not set is empty,
     // too.
     if (inv.args.length !== 1 || old === undefined || old === '')
-      throw badArgs('cluster replace needs one argument: the name or the id of the old member');
+      throw badArgsError('cluster replace needs one argument: the name or the id of the old member');
     const { format } = await inv.printer();
     if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const urls = checkPeerUrls(inv.flags.string('peer-urls').split(','));
-    return new Replacement(inv, new Planner(inv, old, urls)).run();
+    return new Replacement(inv, new ReplacementPlanner(inv, old, urls)).run();
   },
 };
 
 class Replacement {
-  readonly #inv: Invocation;
-  readonly #planner: Planner;
+  readonly #inv: CommandInvocation;
+  readonly #planner: ReplacementPlanner;
   /** Whether the old member is the only one that answers clients here. */
   #knowsNobodyElse = false;
-  #isObstacleTold = false;
+  #isBlockerReported = false;
   /** Where the new member answers clients here; undefined when it does not, or is not known yet. */
   #nextEndpoint: string | undefined;
 
-  constructor(inv: Invocation, planner: Planner) {
+  constructor(inv: CommandInvocation, planner: ReplacementPlanner) {
     this.#inv = inv;
     this.#planner = planner;
   }
 
   get #old(): string {
-    return shown(this.#planner.old);
+    return toPrintableText(this.#planner.old);
   }
 
   get #name(): string {
-    return shown(this.#planner.name);
+    return toPrintableText(this.#planner.name);
   }
 
   async run(): Promise<void> {
@@ -92,17 +92,17 @@ class Replacement {
     const plan = await this.#planner.plan();
     const { old, next, stray, was, health, change } = plan;
     let isAsked = false;
-    const outlook = (): Promise<Outlook> => {
+    const outlook = (): Promise<ActionPreview> => {
       isAsked = true;
-      return Promise.resolve(this.#planner.outlook(plan));
+      return Promise.resolve(this.#planner.previewAction(plan));
     };
-    if (!(await mayProceed(inv, outlook))) {
-      if (inv.flags.bool('dry-run')) this.#planner.checkSpare(change);
+    if (!(await confirmWithPreview(inv, outlook))) {
+      if (inv.flags.bool('dry-run')) this.#planner.checkFaultTolerance(change);
       return;
     }
     if (isAsked) await this.#planner.checkAgain(plan);
-    this.#planner.checkSpare(change);
-    stderr(`${change.text}\n`);
+    this.#planner.checkFaultTolerance(change);
+    writeStderr(`${change.text}\n`);
 
     // A member that is cut off may lead a cluster of its own.
     const others = health.filter((m) => m.id !== old?.ID && m.presence !== 'cut-off').flatMap((m) => m.endpoint ?? []);
@@ -110,26 +110,26 @@ class Replacement {
     // The old member's endpoint may be the only given one, and will disappear with it.
     client.endpoints = [...new Set([...client.endpoints, ...others])];
     this.#knowsNobodyElse = others.length === 0;
-    const note = this.#planner.noteOf(plan);
+    const note = this.#planner.removalKey(plan);
     const { given } = this.#planner;
-    const takeNote = (): void => noteRemoval(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
+    const takeNote = (): void => saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
     // The earlier note leads to the stray member, so keep it until that is removed.
     if (old !== undefined && stray === undefined) takeNote();
-    if (old !== undefined && goesFirst(was)) {
-      await this.#remove(old, old.name === '' ? hexId(old.ID) : `${shown(old.name)} (${hexId(old.ID)})`);
-      if (was?.presence === 'cut-off') stderr(`${this.#old} still runs, and may not hear of it: stop it, or clients read old data there\n`);
+    if (old !== undefined && mustRemoveOldMemberFirst(was)) {
+      await this.#remove(old, old.name === '' ? formatUnpaddedHexId(old.ID) : `${toPrintableText(old.name)} (${formatUnpaddedHexId(old.ID)})`);
+      if (was?.presence === 'cut-off') writeStderr(`${this.#old} still runs, and may not hear of it: stop it, or clients read old data there\n`);
     }
     if (stray !== undefined) {
-      await this.#remove(stray, strayText(stray));
+      await this.#remove(stray, describeStrayMember(stray));
       takeNote();
     }
     if (next === undefined && !(await this.#add())) return this.run();
-    if (!(await this.#started(plan.oldClientUrls, health))) return this.#later(old !== undefined && !goesFirst(was));
-    const stays = old === undefined || goesFirst(was) ? undefined : old;
+    if (!(await this.#waitUntilStarted(plan.oldClientUrls, health))) return this.#printNextSteps(old !== undefined && !mustRemoveOldMemberFirst(was));
+    const stays = old === undefined || mustRemoveOldMemberFirst(was) ? undefined : old;
     await this.#promote(stays);
     if (stays !== undefined) {
-      await this.#successorRuns();
-      await this.#successorReaches(stays);
+      await this.#waitForSuccessor();
+      await this.#waitForSuccessorPeers(stays);
       if (this.#nextEndpoint !== undefined) {
         // If the old member no longer answers, this one can tell whether it was removed.
         client.endpoints = [...new Set([...client.endpoints, this.#nextEndpoint])];
@@ -140,12 +140,12 @@ class Replacement {
       await this.#retire(stays, health);
     }
     const isLeftBehind = others.length > 0 && !given.some((endpoint) => others.includes(endpoint));
-    forgetRemoval(note, env, isLeftBehind ? { id: plan.oldId, endpoints: others, given } : undefined);
-    stdout(`${this.#name} is in the place of ${this.#old}\n`);
+    completeMemberRemovalRecord(note, env, isLeftBehind ? { id: plan.oldId, endpoints: others, given } : undefined);
+    writeStdout(`${this.#name} is in the place of ${this.#old}\n`);
   }
 
   async #remove(old: Member, text: string): Promise<void> {
-    await this.#until(`the cluster to let ${text} go`, patienceMs, async () => {
+    await this.#retryUntil(`the cluster to let ${text} go`, retryTimeoutMs, async () => {
       const { members } = await this.#planner.look();
       if (!members.some((m) => m.ID === old.ID)) return true;
       try {
@@ -153,11 +153,11 @@ class Replacement {
       } catch (error) {
         // A removed member stops, and it was the only one that can be reached from here. So this
         // error means success.
-        if (!this.#knowsNobodyElse || !isLost(error)) throw error;
+        if (!this.#knowsNobodyElse || !isMemberUnreachableError(error)) throw error;
       }
       return true;
     });
-    stderr(`removed ${text}\n`);
+    writeStderr(`removed ${text}\n`);
   }
 
   /**
@@ -166,39 +166,39 @@ class Replacement {
    */
   async #add(): Promise<boolean> {
     let isToGoFirst = false;
-    await this.#until('the cluster to take a new member', patienceMs, async () => {
-      if (this.#planner.nextOf((await this.#planner.look()).members) !== undefined) return true;
+    await this.#retryUntil('the cluster to take a new member', retryTimeoutMs, async () => {
+      if (this.#planner.findSuccessor((await this.#planner.look()).members) !== undefined) return true;
       try {
         await this.#inv.call(Cluster.memberAdd, { peerURLs: [...this.#planner.urls], isLearner: true });
       } catch (error) {
-        if (!isUnhealthy(error)) throw error;
+        if (!isUnhealthyClusterError(error)) throw error;
         const { old, was, health } = await this.#planner.plan();
-        if (old === undefined || !goesFirst(was)) {
-          this.#tellObstacle(health.find((m) => m.id !== old?.ID && !m.learner && m.takesPart === false));
+        if (old === undefined || !mustRemoveOldMemberFirst(was)) {
+          this.#reportBlockingMember(health.find((m) => m.id !== old?.ID && !m.learner && m.takesPart === false));
           throw error;
         }
         isToGoFirst = true;
       }
       return true;
     });
-    if (!isToGoFirst) stderr(`added ${this.#name} as a learner\n`);
+    if (!isToGoFirst) writeStderr(`added ${this.#name} as a learner\n`);
     return !isToGoFirst;
   }
 
   /** Says once which member keeps the cluster from taking a new one: it may be the one that was meant. */
-  #tellObstacle(away: MemberPresence | undefined): void {
-    if (away === undefined || this.#isObstacleTold) return;
-    this.#isObstacleTold = true;
-    const name = away.name === '' ? hexId(away.id) : shown(away.name);
-    stderr(
-      `${name} is away (${shown(away.why)}), and until it runs the cluster takes no new member: start it, or replace that one first\n`,
+  #reportBlockingMember(away: MemberPresence | undefined): void {
+    if (away === undefined || this.#isBlockerReported) return;
+    this.#isBlockerReported = true;
+    const name = away.name === '' ? formatUnpaddedHexId(away.id) : toPrintableText(away.name);
+    writeStderr(
+      `${name} is away (${toPrintableText(away.why)}), and until it runs the cluster takes no new member: start it, or replace that one first\n`,
     );
   }
 
   /** Prints the command to start the new member, unless already done, and waits until it runs. */
-  async #started(replaced: readonly string[], health: readonly MemberPresence[]): Promise<boolean> {
+  async #waitUntilStarted(replaced: readonly string[], health: readonly MemberPresence[]): Promise<boolean> {
     const { members } = await this.#planner.look();
-    const next = this.#planner.nextOf(members);
+    const next = this.#planner.findSuccessor(members);
     if (next === undefined) throw new CommandError(ExitCode.Error, `${this.#name} was removed again by somebody else`);
     if (next.name !== '') return true;
     const { flags } = this.#inv;
@@ -206,18 +206,18 @@ class Replacement {
     const quotas = health.map((m) => m.status?.dbSizeQuota ?? 0);
     // A negative quota is no limit.
     const quotaBytes = quotas.find((bytes) => bytes < 0) ?? Math.max(0, ...quotas);
-    stdout(startLines(this.#planner.name, this.#planner.urls, members, how, replaced, quotaBytes));
+    writeStdout(formatMemberStartCommands(this.#planner.name, this.#planner.urls, members, how, replaced, quotaBytes));
     const limitMs = this.#inv.flags.duration('for');
     if (limitMs <= 0) return false;
-    return this.#until(
+    return this.#retryUntil(
       `${this.#name} to start`,
       limitMs,
-      async () => (this.#planner.nextOf((await this.#planner.look()).members)?.name ?? '') !== '',
+      async () => (this.#planner.findSuccessor((await this.#planner.look()).members)?.name ?? '') !== '',
     );
   }
 
-  #later(oldStays: boolean): void {
-    stderr(
+  #printNextSteps(oldStays: boolean): void {
+    writeStderr(
       oldStays
         ? `when it runs, give this command again: ${this.#old} stays until then\n`
         : 'when it runs, give this command again; a member that was started with --join gets its vote by itself\n',
@@ -228,14 +228,14 @@ class Replacement {
    * Waits while the new member is down or hangs. It may have stopped since it caught up: its vote
    * would then count against the cluster, and the old member would be missed.
    */
-  async #successorRuns(): Promise<void> {
-    await this.#until(`${this.#name} to run`, Math.max(patienceMs, this.#inv.flags.duration('for')), async () => {
+  async #waitForSuccessor(): Promise<void> {
+    await this.#retryUntil(`${this.#name} to run`, Math.max(retryTimeoutMs, this.#inv.flags.duration('for')), async () => {
       const { members, clusterId } = await this.#planner.look();
-      const next = this.#planner.nextOf(members);
-      const present = await presentOf(this.#inv, members, clusterId);
+      const next = this.#planner.findSuccessor(members);
+      const present = await probeMemberPresence(this.#inv, members, clusterId);
       const found = present.find((m) => m.id === next?.ID);
       this.#nextEndpoint = found?.status === undefined ? undefined : found.endpoint;
-      return mayRelyOn(found);
+      return canCountOnForQuorum(found);
     });
   }
 
@@ -243,20 +243,20 @@ class Replacement {
    * Waits while the new member is connected with others only through the old one. Without that, it
    * would be cut off, and the cluster would have lost a member.
    */
-  async #successorReaches(old: Member): Promise<void> {
+  async #waitForSuccessorPeers(old: Member): Promise<void> {
     if (this.#inv.flags.bool('fewer-may-fail')) return;
     const missed = async (): Promise<readonly MemberPresence[]> => {
       const { members, clusterId } = await this.#planner.look();
-      const present = await presentOf(this.#inv, members, clusterId, true);
-      const next = present.find((m) => m.id === this.#planner.nextOf(members)?.ID);
-      return next === undefined ? [] : missedBy(next, old.ID, present);
+      const present = await probeMemberPresence(this.#inv, members, clusterId, true);
+      const next = present.find((m) => m.id === this.#planner.findSuccessor(members)?.ID);
+      return next === undefined ? [] : peersMissingFromSuccessor(next, old.ID, present);
     };
     const first = await missed();
     if (first.length === 0) return;
-    const names = first.map((m) => (m.name === '' ? hexId(m.id) : shown(m.name))).join(' and ');
-    await this.#until(
+    const names = first.map((m) => (m.name === '' ? formatUnpaddedHexId(m.id) : toPrintableText(m.name))).join(' and ');
+    await this.#retryUntil(
       `${this.#name} to be connected with ${names}, since ${this.#old} would be missed: each has to reach the peer URL of the other`,
-      patienceMs,
+      retryTimeoutMs,
       async () => (await missed()).length === 0,
     );
   }
@@ -266,10 +266,10 @@ class Replacement {
    * @param old  the old member, if it runs until the new one has its vote
    */
   async #promote(old: Member | undefined): Promise<void> {
-    await this.#successorRuns();
-    if (old !== undefined) await this.#successorReaches(old);
-    await this.#until(`${this.#name} to catch up`, Math.max(patienceMs, this.#inv.flags.duration('for')), async () => {
-      const next = this.#planner.nextOf((await this.#planner.look()).members);
+    await this.#waitForSuccessor();
+    if (old !== undefined) await this.#waitForSuccessorPeers(old);
+    await this.#retryUntil(`${this.#name} to catch up`, Math.max(retryTimeoutMs, this.#inv.flags.duration('for')), async () => {
+      const next = this.#planner.findSuccessor((await this.#planner.look()).members);
       if (next?.isLearner === true) await promoteLearner(this.#inv, next.ID);
       return next !== undefined;
     });
@@ -283,13 +283,13 @@ class Replacement {
     const endpoint = health.find((m) => m.id === old.ID)?.endpoint ?? old.clientURLs[0];
     // Without an endpoint, the member cannot be asked to transfer the leadership; the others then
     // elect a leader.
-    if (endpoint !== undefined) await this.#handOver(old, endpoint);
-    await this.#remove(old, `${this.#old} (${hexId(old.ID)})`);
+    if (endpoint !== undefined) await this.#transferLeadership(old, endpoint);
+    await this.#remove(old, `${this.#old} (${formatUnpaddedHexId(old.ID)})`);
   }
 
-  async #handOver(old: Member, endpoint: string): Promise<void> {
-    const to = this.#planner.nextOf((await this.#planner.look()).members);
-    const client = await clientOf(this.#inv, endpoint);
+  async #transferLeadership(old: Member, endpoint: string): Promise<void> {
+    const to = this.#planner.findSuccessor((await this.#planner.look()).members);
+    const client = await createEndpointClient(this.#inv, endpoint);
     try {
       const { leader } = await client.call(Maintenance.status, {}, { timeoutMs: probeMs });
       if (leader === old.ID)
@@ -306,8 +306,8 @@ class Replacement {
    * Repeats `attempt` until it succeeds or is refused for good.
    * @throws CommandError with the last reason when the time is over
    */
-  async #until(what: string, limitMs: number, attempt: () => Promise<boolean>): Promise<true> {
-    const spinner = await progress(this.#inv, what);
+  async #retryUntil(what: string, limitMs: number, attempt: () => Promise<boolean>): Promise<true> {
+    const spinner = await startProgressIndicator(this.#inv, what);
     spinner.say(`waiting for ${what}`);
     const end = performance.now() + limitMs;
     let reason = '';
@@ -316,7 +316,7 @@ class Replacement {
         try {
           if (await attempt()) return true;
         } catch (error) {
-          if (!isPassing(error)) throw error;
+          if (!isTransientMembershipError(error)) throw error;
           reason = `: ${(error as Error).message}`;
         }
         if (performance.now() > end)

@@ -1,10 +1,10 @@
 /** Receives a member's database over the network, and verifies its checksum. */
 import { Maintenance, type MethodDef } from '../../api/gen/methods.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { progress } from '../cli/progress.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 
 /**
@@ -13,20 +13,20 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 const hashBytes = 32;
 const sectorBytes = 512;
 
-const broken = (text: string): CommandError => new CommandError(ExitCode.Interrupted, text);
+const brokenSnapshotError = (text: string): CommandError => new CommandError(ExitCode.Interrupted, text);
 
 /**
  * Passes the snapshot to `write` piece by piece; resolves with the server's version.
  * @throws CommandError for an incomplete snapshot; RpcError; errors of `write`
  */
-export async function streamSnapshot(
-  inv: Invocation,
+export async function downloadVerifiedSnapshot(
+  inv: CommandInvocation,
   client: Client,
   write: (bytes: Uint8Array) => void,
   signal?: AbortSignal,
 ): Promise<string> {
   let version = '';
-  await receiveSnapshot(
+  await receiveSnapshotStream(
     inv,
     client,
     Maintenance.snapshot,
@@ -43,7 +43,7 @@ export async function streamSnapshot(
 }
 
 /** A message with a piece of a snapshot, and how many bytes of it follow. */
-interface Piece {
+interface SnapshotChunk {
   readonly blob: Uint8Array;
   readonly remainingBytes: number;
 }
@@ -52,11 +52,11 @@ interface Piece {
  * Calls a method that streams a snapshot, and checks that all of it arrives.
  * @throws CommandError for an incomplete snapshot; RpcError; errors of `take`
  */
-export async function receiveSnapshot<Req, Res extends Piece>(
-  inv: Invocation,
+export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
+  inv: CommandInvocation,
   client: Client,
   method: MethodDef<Req, Res>,
-  request: Init<Req>,
+  request: MessageInit<Req>,
   { take, signal }: { readonly take: (message: Res) => void; readonly signal: AbortSignal | undefined },
 ): Promise<void> {
   // First make sure, within the command's timeout, that the server answers. The stream itself may
@@ -66,7 +66,7 @@ export async function receiveSnapshot<Req, Res extends Piece>(
   const { stream } = await client.connection.stream(method, {
     timeoutMs: inv.flags.given('command-timeout') ? inv.commandTimeoutMs : undefined,
   });
-  const meter = await progress(inv, 'snapshot');
+  const meter = await startProgressIndicator(inv, 'snapshot');
   let bytes = 0;
   let held = Buffer.alloc(0);
   const hash = createHash('sha256');
@@ -105,7 +105,7 @@ export async function receiveSnapshot<Req, Res extends Piece>(
     signal?.removeEventListener('abort', stop);
     meter.end();
   }
-  if (bytes % sectorBytes !== hashBytes) throw broken(`sha256 checksum not found [bytes: ${bytes}]`);
+  if (bytes % sectorBytes !== hashBytes) throw brokenSnapshotError(`sha256 checksum not found [bytes: ${bytes}]`);
   const computed = hash.digest();
-  if (!computed.equals(held)) throw broken(`expected sha256 [${[...held].join(' ')}], got [${[...computed].join(' ')}]`);
+  if (!computed.equals(held)) throw brokenSnapshotError(`expected sha256 [${[...held].join(' ')}], got [${[...computed].join(' ')}]`);
 }

@@ -1,42 +1,42 @@
 import { RpcError } from '../../api/status.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stdout } from '../process/output.ts';
-import { PartFile, WrittenByOther } from '../process/part-file.ts';
-import { rawRpcText } from '../cli/rpc-failure.ts';
-import { wholeFileName } from '../process/whole-file.ts';
+import { formatIoError } from '../process/io-text.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStdout } from '../process/output.ts';
+import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
+import { formatRawRpcError } from '../cli/rpc-failure.ts';
+import { resolveAtomicWriteTarget } from '../process/whole-file.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { streamSnapshot } from './snapshot-stream.ts';
+import { downloadVerifiedSnapshot } from './snapshot-stream.ts';
 
-const interrupted = (text: string, cause?: unknown): CommandError => new CommandError(ExitCode.Interrupted, text, { cause });
+const interruptedError = (text: string, cause?: unknown): CommandError => new CommandError(ExitCode.Interrupted, text, { cause });
 
 /**
  * Downloads to `FILE.part`, verifies and syncs it, then renames it, so that a file with the final
  * name is always complete.
  */
-async function saveSnapshot(inv: Invocation, file: string): Promise<string> {
+async function saveSnapshot(inv: CommandInvocation, file: string): Promise<string> {
   inv.readEnvironment();
   const endpoints = inv.flags.strings('endpoints');
-  if (endpoints.length !== 1) throw interrupted(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
+  if (endpoints.length !== 1) throw interruptedError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
   const client = await inv.client().catch((error: unknown) => {
     // In etcdctl, the login is part of the download, so a refused login has the same exit code.
-    throw error instanceof CommandError && error.cause instanceof RpcError ? interrupted(error.message, error.cause) : error;
+    throw error instanceof CommandError && error.cause instanceof RpcError ? interruptedError(error.message, error.cause) : error;
   });
-  let part: PartFile;
+  let part: AtomicFileWriter;
   try {
-    part = new PartFile(file);
+    part = new AtomicFileWriter(file);
   } catch (error) {
-    throw interrupted(`could not open ${wholeFileName(file) ?? file}.part (${ioText(error)})`);
+    throw interruptedError(`could not open ${resolveAtomicWriteTarget(file) ?? file}.part (${formatIoError(error)})`);
   }
   let version: string;
   try {
-    version = await streamSnapshot(inv, client, (bytes) => part.write(bytes));
+    version = await downloadVerifiedSnapshot(inv, client, (bytes) => part.write(bytes));
   } catch (error) {
     part.abandon();
-    if (error instanceof RpcError) throw interrupted(rawRpcText(error), error);
+    if (error instanceof RpcError) throw interruptedError(formatRawRpcError(error), error);
     if (error instanceof CommandError) throw error;
-    throw interrupted(ioText(error));
+    throw interruptedError(formatIoError(error));
   }
   try {
     part.finish();
@@ -44,9 +44,9 @@ async function saveSnapshot(inv: Invocation, file: string): Promise<string> {
     // A complete file that only cannot get this name is kept, as etcdctl does.
     if ((error as NodeJS.ErrnoException).syscall !== 'rename') part.abandon();
     // Go refuses to rename a file to an existing directory, with this message.
-    let reason = (error as NodeJS.ErrnoException).code === 'EISDIR' ? `rename ${part.path} ${file}: file exists` : ioText(error);
-    if (error instanceof WrittenByOther) reason = 'another process is writing it too';
-    throw interrupted(`could not rename ${part.path} to ${file} (${reason})`);
+    let reason = (error as NodeJS.ErrnoException).code === 'EISDIR' ? `rename ${part.path} ${file}: file exists` : formatIoError(error);
+    if (error instanceof ConcurrentFileWriteError) reason = 'another process is writing it too';
+    throw interruptedError(`could not rename ${part.path} to ${file} (${reason})`);
   }
   return version;
 }
@@ -66,12 +66,12 @@ const save: CommandSpec = {
   async run(inv) {
     const file = inv.onlyArg('snapshot save expects one argument <filename>');
     const version = await saveSnapshot(inv, file);
-    stdout(`Snapshot saved at ${file}\n${version === '' ? '' : `Server version ${version}\n`}`);
+    writeStdout(`Snapshot saved at ${file}\n${version === '' ? '' : `Server version ${version}\n`}`);
   },
 };
 
 /** A command that older releases had here, and that now belongs to the offline tool. */
-function offline(name: 'status' | 'restore', summary: string): CommandSpec {
+function movedToUtilCommand(name: 'status' | 'restore', summary: string): CommandSpec {
   return {
     name,
     args: '<filename> [flags]',
@@ -87,10 +87,10 @@ function offline(name: 'status' | 'restore', summary: string): CommandSpec {
   };
 }
 
-export const snapshot: CommandSpec = {
+export const snapshotCommand: CommandSpec = {
   name: 'snapshot',
   group: 'Cluster maintenance commands',
   summary: 'Save the database of a member',
   about: ['A snapshot is the database of one member as a file: a backup, and the start of a new cluster.'],
-  commands: [offline('restore', 'Make a data directory from a snapshot file'), save, offline('status', 'Show what is in a snapshot file')],
+  commands: [movedToUtilCommand('restore', 'Make a data directory from a snapshot file'), save, movedToUtilCommand('status', 'Show what is in a snapshot file')],
 };

@@ -3,11 +3,11 @@
  * members are added, promoted, removed or replaced.
  */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
-import { spareOf, type Voting } from '../../client/spare.ts';
+import { faultTolerance, type QuorumParticipant } from '../../client/spare.ts';
 import type { MemberPresence } from '../../client/presence.ts';
-import { type ClusterHealth, whoIsThere } from '../../client/who-is-there.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { type ClusterHealth, checkCluster } from '../../client/who-is-there.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
@@ -15,9 +15,9 @@ const probeMs = 3000;
  * How long a member may have no leader, or no connection with the others, although nothing is wrong
  * with it, ms: during an election, or on a busy machine.
  */
-export const electionMs = 3000;
+export const electionGraceMs = 3000;
 
-export interface SpareChange {
+export interface FaultToleranceChange {
   /** Text with the number of members that may fail, now and afterwards. */
   readonly text: string;
   readonly isWorse: boolean;
@@ -29,43 +29,43 @@ export interface SpareChange {
  * Finds out which of the listed members are running, and who else answers at the endpoints.
  * @param withYoung  reports a missing connection also for members that were just started
  */
-export async function healthNow(inv: Invocation, members: readonly Member[], clusterId: bigint, withYoung = false): Promise<ClusterHealth> {
-  const options = await clientOptions(inv.flags);
+export async function probeClusterHealth(inv: CommandInvocation, members: readonly Member[], clusterId: bigint, withYoung = false): Promise<ClusterHealth> {
+  const options = await clientOptionsFromFlags(inv.flags);
   const { endpoints } = await inv.client();
-  return whoIsThere({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
+  return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
 }
 
 /** The same, without others. */
-export const presentOf = async (...of: Parameters<typeof healthNow>): Promise<readonly MemberPresence[]> =>
-  (await healthNow(...of)).members;
+export const probeMemberPresence = async (...of: Parameters<typeof probeClusterHealth>): Promise<readonly MemberPresence[]> =>
+  (await probeClusterHealth(...of)).members;
 
 /**
  * The members whose missing connection with `next` would cost the cluster a spare voter when `next`
  * takes the place of `old`; none if it may do that, as when `old` has no connection with them either.
  */
-export function missedBy(next: MemberPresence, old: bigint, present: readonly MemberPresence[]): readonly MemberPresence[] {
+export function peersMissingFromSuccessor(next: MemberPresence, old: bigint, present: readonly MemberPresence[]): readonly MemberPresence[] {
   const others = present.filter((m) => m.id !== next.id && m.id !== old);
   const voter = { learner: false, takesPart: true };
-  const now = spareOf(present.filter((m) => m.id !== next.id));
-  const after = spareOf([...others, { ...voter, id: next.id, apartFrom: next.apartFrom }]);
-  if (after >= Math.min(now, spareOf([...others, voter]))) return [];
+  const now = faultTolerance(present.filter((m) => m.id !== next.id));
+  const after = faultTolerance([...others, { ...voter, id: next.id, apartFrom: next.apartFrom }]);
+  if (after >= Math.min(now, faultTolerance([...others, voter]))) return [];
   return others.filter((m) => next.apartFrom?.includes(m.id) === true);
 }
 
-const votersOf = (members: readonly Voting[]): readonly Voting[] => members.filter((m) => !m.learner);
+const votersOf = (members: readonly QuorumParticipant[]): readonly QuorumParticipant[] => members.filter((m) => !m.learner);
 
 /**
  * @param members  of a cluster that has just answered, so that a majority runs, even if fewer can
  * be reached from here
  * @param then  the members after the change
  */
-export function spareChange(members: readonly Voting[], changed: readonly Voting[], then = 'afterwards'): SpareChange {
-  const seen = spareOf(members);
-  const unknown = (list: readonly Voting[]): number => votersOf(list).filter((m) => m.takesPart === undefined).length;
+export function computeFaultToleranceChange(members: readonly QuorumParticipant[], changed: readonly QuorumParticipant[], then = 'afterwards'): FaultToleranceChange {
+  const seen = faultTolerance(members);
+  const unknown = (list: readonly QuorumParticipant[]): number => votersOf(list).filter((m) => m.takesPart === undefined).length;
   const unseen = Math.min(Math.max(0, -seen), unknown(members));
   // A removed member whose state is unknown counts as running.
   const left = Math.max(0, unseen - Math.max(0, unknown(members) - unknown(changed)));
-  const [now, after] = [Math.max(0, seen), spareOf(changed) + left];
+  const [now, after] = [Math.max(0, seen), faultTolerance(changed) + left];
   const [voters, votersThen] = [votersOf(members).length, votersOf(changed).length];
   const may = `${now} of ${voters} voters may fail now`;
   // With a single voter, the state of others does not matter; with two, both are needed.

@@ -1,6 +1,6 @@
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 
 /**
  * Shortest interval between two readings, ms. For each one, the members must write all their
@@ -8,7 +8,7 @@ import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
  */
 const intervalMsMin = 500;
 
-export const top: CommandSpec = {
+export const topCommand: CommandSpec = {
   name: 'top',
   args: '',
   group: 'Cluster maintenance commands',
@@ -28,10 +28,10 @@ export const top: CommandSpec = {
     { name: 'once', type: 'bool', usage: 'print one interval and end, on a terminal too' },
     { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'changes of keys below this prefix only', complete: 'keys' },
   ],
-  async run(inv: Invocation) {
-    if (inv.args.length > 0) throw badArgs('top command accepts no arguments');
+  async run(inv: CommandInvocation) {
+    if (inv.args.length > 0) throw badArgsError('top command accepts no arguments');
     const intervalMs = inv.flags.duration('interval');
-    if (intervalMs < intervalMsMin) throw badArgs(`--interval is at least ${intervalMsMin}ms`);
+    if (intervalMs < intervalMsMin) throw badArgsError(`--interval is at least ${intervalMsMin}ms`);
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const { runTop } = await import('./top/run.ts');

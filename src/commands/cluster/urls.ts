@@ -3,7 +3,7 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { quote } from '../text/quote.ts';
 
 /** The error of Go's `url.Parse` for a text; undefined if it is valid. */
-function parseFault(text: string): string | undefined {
+function goUrlParseError(text: string): string | undefined {
   if (/[\x00-\x1f\x7f]/.test(text)) return 'net/url: invalid control character in URL';
   const scheme = /^([^/?#]*?):/.exec(text)?.[1];
   if (scheme === '') return 'missing protocol scheme';
@@ -30,7 +30,7 @@ export function checkPeerUrls(list: readonly string[]): string[] {
   const bad = (text: string): CommandError => new CommandError(ExitCode.Error, text);
   const urls = list.map((raw) => {
     const text = raw.trim();
-    const fault = parseFault(text);
+    const fault = goUrlParseError(text);
     if (fault !== undefined) throw bad(`parse ${quote(text)}: ${fault}`);
     const match = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/.exec(text);
     const scheme = match?.[1]?.toLowerCase() ?? '';

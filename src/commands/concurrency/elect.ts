@@ -1,43 +1,43 @@
 import { KV } from '../../api/gen/methods.ts';
-import { Election, observeResponses } from '../../client/election.ts';
+import { Election, observeLeaderWithHeaders } from '../../client/election.ts';
 import { Session } from '../../client/session.ts';
-import { badArgs } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { waitFailure } from '../cli/rpc-failure.ts';
-import { exitOnHangup, stopSignal } from '../process/signals.ts';
+import { badArgsError } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
+import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { toBytes } from '../text/quote.ts';
-import { holdUntil } from './hold.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import { holdLockUntilStopped } from './hold.ts';
 
-async function listen(inv: Invocation, name: string): Promise<void> {
+async function listen(inv: CommandInvocation, name: string): Promise<void> {
   const client = await inv.client();
-  const prefix = Buffer.concat([toBytes(name), Buffer.from('/')]);
+  const prefix = Buffer.concat([argumentToBytes(name), Buffer.from('/')]);
   // Make sure that the cluster answers. Until then, a signal may end the process at once.
   await client.get(prefix, { countOnly: true });
-  const stop = stopSignal();
-  for await (const { header, kv } of observeResponses(client, prefix, { signal: stop })) {
+  const stop = createStopSignal();
+  for await (const { header, kv } of observeLeaderWithHeaders(client, prefix, { signal: stop })) {
     inv.print('get', { header, kvs: [kv], more: false, count: 0 });
   }
 }
 
-async function campaign(inv: Invocation, name: string, proposal: string): Promise<void> {
+async function campaign(inv: CommandInvocation, name: string, proposal: string): Promise<void> {
   exitOnHangup();
   const client = await inv.client();
   const session = await Session.create(client);
-  const stop = stopSignal();
-  const election = new Election(session, toBytes(name));
+  const stop = createStopSignal();
+  const election = new Election(session, argumentToBytes(name));
   try {
-    await election.campaign(toBytes(proposal), { signal: stop });
+    await election.campaign(argumentToBytes(proposal), { signal: stop });
   } catch (error) {
-    throw waitFailure(error, stop);
+    throw waitErrorToCommandError(error, stop);
   }
   inv.print('get', await inv.call(KV.range, { key: election.key ?? new Uint8Array(0) }));
-  await holdUntil(stop, session, inv.isTsetcd ? election.lost : session.lost, 'elect: ');
+  await holdLockUntilStopped(stop, session, inv.isTsetcd ? election.lost : session.lost, 'elect: ');
   await election.resign();
 }
 
-export const elect: CommandSpec = {
+export const electCommand: CommandSpec = {
   name: 'elect',
   args: '<election-name> [proposal]',
   group: 'Concurrency commands',
@@ -53,10 +53,10 @@ export const elect: CommandSpec = {
   async run(inv) {
     const [name, proposal] = inv.args;
     if (name === undefined || inv.args.length > 2)
-      throw badArgs('elect takes one election name argument and an optional proposal argument');
+      throw badArgsError('elect takes one election name argument and an optional proposal argument');
     const listening = inv.flags.bool('listen');
-    if (proposal === undefined && !listening) throw badArgs('no proposal argument but -l not set');
-    if (proposal !== undefined && listening) throw badArgs('proposal given but -l is set');
+    if (proposal === undefined && !listening) throw badArgsError('no proposal argument but -l not set');
+    if (proposal !== undefined && listening) throw badArgsError('proposal given but -l is set');
     await (proposal === undefined ? listen(inv, name) : campaign(inv, name, proposal));
   },
 };

@@ -1,10 +1,10 @@
 /** Keeps a lock or a leadership until the command is interrupted. */
 import type { Session } from '../../client/session.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { aborted } from '../process/signals.ts';
+import { waitForAbort } from '../process/signals.ts';
 
 /** How long to ask for the reason of a loss, ms. */
-const askMs = 1000;
+const lossReasonTimeoutMs = 1000;
 
 /**
  * Resolves once `stop` fires.
@@ -12,10 +12,10 @@ const askMs = 1000;
  * @param what  precedes the error's text
  * @throws CommandError when it is lost before
  */
-export async function holdUntil(stop: AbortSignal, session: Session, lost: AbortSignal, what = ''): Promise<void> {
-  await Promise.race([aborted(stop), aborted(lost)]);
+export async function holdLockUntilStopped(stop: AbortSignal, session: Session, lost: AbortSignal, what = ''): Promise<void> {
+  await Promise.race([waitForAbort(stop), waitForAbort(lost)]);
   if (stop.aborted) return;
-  const isOver = async (): Promise<boolean> => (await session.client.leaseTimeToLive(session.lease, { timeoutMs: askMs })).TTL <= 0;
+  const isOver = async (): Promise<boolean> => (await session.client.leaseTimeToLive(session.lease, { timeoutMs: lossReasonTimeoutMs })).TTL <= 0;
   const expired = session.lost.aborted || (await isOver().catch(() => true));
   throw new CommandError(ExitCode.Error, `${what}${expired ? 'session expired' : 'somebody deleted the key, and another may hold it now'}`);
 }

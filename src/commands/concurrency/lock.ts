@@ -1,20 +1,20 @@
 import { KV } from '../../api/gen/methods.ts';
 import { Mutex } from '../../client/mutex.ts';
 import { Session } from '../../client/session.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { runCommand } from '../process/child.ts';
-import { stderr } from '../process/output.ts';
-import { waitFailure } from '../cli/rpc-failure.ts';
-import { exitOnHangup, stopSignal, timerMsMax } from '../process/signals.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { runChildCommand } from '../process/child.ts';
+import { writeStderr } from '../process/output.ts';
+import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
+import { exitOnHangup, createStopSignal, timerMsMax } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { fromBytes, quote, toBytes } from '../text/quote.ts';
-import { holdUntil } from './hold.ts';
+import { bytesToArgument, quote, argumentToBytes } from '../text/quote.ts';
+import { holdLockUntilStopped } from './hold.ts';
 
 /**
  * Waits for the lock within the time that the flags allow. @throws CommandError when it stays taken
  */
-async function take({ flags }: Invocation, mutex: Mutex, stop: AbortSignal): Promise<void> {
+async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: AbortSignal): Promise<void> {
   const own = (name: string): boolean => flags.has(name) && flags.given(name);
   const limitMs = own('timeout') ? flags.duration('timeout') : Infinity;
   if ((own('try') && flags.bool('try')) || limitMs <= 0) {
@@ -32,15 +32,15 @@ async function take({ flags }: Invocation, mutex: Mutex, stop: AbortSignal): Pro
 }
 
 /** Prints a message if the lock is lost. Call the returned function to stop that. */
-function tellWhenLost(mutex: Mutex, name: string): () => void {
+function reportWhenLost(mutex: Mutex, name: string): () => void {
   const { lost } = mutex;
-  const tell = (): void => stderr(`the lock ${quote(name)} was lost while the command runs: another may have it now\n`);
+  const tell = (): void => writeStderr(`the lock ${quote(name)} was lost while the command runs: another may have it now\n`);
   lost.addEventListener('abort', tell, { once: true });
   if (lost.aborted) tell();
   return () => lost.removeEventListener('abort', tell);
 }
 
-export const lock: CommandSpec = {
+export const lockCommand: CommandSpec = {
   name: 'lock',
   args: '<name> [-- command [args...]]',
   group: 'Concurrency commands',
@@ -67,26 +67,26 @@ export const lock: CommandSpec = {
   ],
   async run(inv) {
     const [name, ...words] = inv.args;
-    if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
+    if (name === undefined) throw badArgsError('lock takes a lock name argument and an optional command to execute');
     exitOnHangup();
     const client = await inv.client();
     let running = false;
     let stop: AbortSignal | undefined;
     try {
       const session = await Session.create(client, { ttlSeconds: inv.flags.int('ttl') });
-      stop = stopSignal(() => running);
-      const mutex = new Mutex(session, toBytes(name));
+      stop = createStopSignal(() => running);
+      const mutex = new Mutex(session, argumentToBytes(name));
       try {
-        await take(inv, mutex, stop);
+        await acquireLock(inv, mutex, stop);
       } catch (error) {
         if (error instanceof CommandError) await session.close().catch(() => undefined);
         throw error;
       }
       if (words.length > 0) {
-        const env = { ...inv.program.env, ETCD_LOCK_KEY: fromBytes(mutex.key), ETCD_LOCK_REV: String(mutex.revision) };
+        const env = { ...inv.program.env, ETCD_LOCK_KEY: bytesToArgument(mutex.key), ETCD_LOCK_REV: String(mutex.revision) };
         running = true;
-        const end = inv.isTsetcd ? tellWhenLost(mutex, name) : undefined;
-        const failure = await runCommand(words, env);
+        const end = inv.isTsetcd ? reportWhenLost(mutex, name) : undefined;
+        const failure = await runChildCommand(words, env);
         running = false;
         end?.();
         await mutex.unlock();
@@ -96,11 +96,11 @@ export const lock: CommandSpec = {
       const held = await inv.call(KV.range, { key: mutex.key });
       if (held.kvs.length === 0) throw new CommandError(ExitCode.Error, 'lock lost on init');
       inv.print('get', held);
-      await holdUntil(stop, session, inv.isTsetcd ? mutex.lost : session.lost);
+      await holdLockUntilStopped(stop, session, inv.isTsetcd ? mutex.lost : session.lost);
       await mutex.unlock();
       return;
     } catch (error) {
-      throw waitFailure(error, stop);
+      throw waitErrorToCommandError(error, stop);
     }
   },
 };

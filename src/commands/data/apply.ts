@@ -1,21 +1,21 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
-import { type PairChange, unchangedSince } from '../../client/pair-change.ts';
-import { LookUps } from '../../client/portions.ts';
-import { guardFlags } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
+import { BatchedKeyReader } from '../../client/portions.ts';
+import { confirmationFlags } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
-import { rangeParts } from '../kv/range-parts.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { printable, toBytes } from '../text/quote.ts';
-import { openEntries } from './entries.ts';
-import { carryOut } from './pair-changes.ts';
+import { readRangeInParts } from '../kv/range-parts.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { openKeyValueFile } from './entries.ts';
+import { confirmAndApplyPlan } from './pair-changes.ts';
 
 /** Keys that are read at a time while the changes are planned; their values are in memory. */
-const lookedUpAtOnce = 100;
+const lookupBatchKeys = 100;
 /**
  * Maximum number of bytes of all pairs together, since they are in memory; `import` has no such
  * limit.
@@ -23,14 +23,14 @@ const lookedUpAtOnce = 100;
 const bytesMax = 256 * 1024 * 1024;
 /** Deepest level of folders that is read. */
 const depthMax = 32;
-const endings = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
+const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
 /**
  * Files that may contain keys, but are read only when named explicitly: in a folder, they often
  * belong to something else.
  */
-const otherEndings = /^\.env\.|\.(csv|tsv|properties)$/i;
+const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties)$/i;
 
-interface Wanted {
+interface DesiredKeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** `FILE:LINE`. */
@@ -38,7 +38,7 @@ interface Wanted {
 }
 
 /** The files for a given name: the file itself, or those in a folder, sorted by name. */
-function filesOf(name: string, wanted = endings, depth = 0): string[] {
+function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
   if (name === '-') return [name];
   if (depth > depthMax) throw new CommandError(ExitCode.IO, `${name}: more than ${depthMax} folders deep`);
   try {
@@ -48,11 +48,11 @@ function filesOf(name: string, wanted = endings, depth = 0): string[] {
       // Other hidden files belong to editors and version control.
       if (entry.name.startsWith('.') && !/^\.env(\.|$)/.test(entry.name)) return [];
       const path = join(name, entry.name);
-      return statSync(path).isDirectory() ? filesOf(path, wanted, depth + 1) : wanted.test(entry.name) ? [path] : [];
+      return statSync(path).isDirectory() ? listInputFiles(path, wanted, depth + 1) : wanted.test(entry.name) ? [path] : [];
     });
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw new CommandError(ExitCode.IO, ioText(error));
+    throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }
 
@@ -60,18 +60,18 @@ function filesOf(name: string, wanted = endings, depth = 0): string[] {
  * All pairs of the files, sorted by key.
  * @throws CommandError for a repeated key or one with a lease
  */
-async function wantedPairs(names: readonly string[]): Promise<Wanted[]> {
-  const all: Wanted[] = [];
+async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKeyValue[]> {
+  const all: DesiredKeyValue[] = [];
   let bytes = 0;
   for (const name of names) {
-    const file = await openEntries(name);
+    const file = await openKeyValueFile(name);
     try {
       for await (const { entry, line } of file.read()) {
         const place = `${file.name}:${line}`;
         if (entry.lease !== 0n)
           throw new CommandError(
             ExitCode.InvalidInput,
-            `${place}: ${printable(entry.key)} has a lease, and goes with it: \`import\` takes such keys`,
+            `${place}: ${quoteIfUnprintable(entry.key)} has a lease, and goes with it: \`import\` takes such keys`,
           );
         bytes += entry.key.length + entry.value.length;
         if (bytes > bytesMax) throw new CommandError(ExitCode.InvalidInput, `${place}: more than ${bytesMax} bytes in all: use \`import\``);
@@ -85,7 +85,7 @@ async function wantedPairs(names: readonly string[]): Promise<Wanted[]> {
   for (const [i, { key, place }] of all.entries()) {
     const before = all[i - 1];
     if (before !== undefined && equalBytes(before.key, key))
-      throw new CommandError(ExitCode.InvalidInput, `${place}: ${printable(key)} stands in ${before.place} already`);
+      throw new CommandError(ExitCode.InvalidInput, `${place}: ${quoteIfUnprintable(key)} stands in ${before.place} already`);
   }
   return all;
 }
@@ -94,27 +94,27 @@ async function wantedPairs(names: readonly string[]): Promise<Wanted[]> {
  * Refuses to delete keys that are in a file which was skipped in its folder because of its type.
  * @throws CommandError
  */
-async function refuseUnread(
+async function refusePruningSkippedFiles(
   names: readonly string[],
   read: readonly string[],
-  wanted: readonly Wanted[],
+  wanted: readonly DesiredKeyValue[],
   prefix: Uint8Array,
 ): Promise<void> {
   const known = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
   const isRead = new Set(read.map((name) => resolve(name)));
-  for (const name of names.flatMap((n) => filesOf(n, otherEndings))) {
+  for (const name of names.flatMap((n) => listInputFiles(n, explicitOnlyExtensions))) {
     if (isRead.has(resolve(name))) continue;
     const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
     if (lost !== undefined)
-      throw badArgs(
-        `${lost.place}: --prune would delete ${printable(lost.key)}: such a file is not read with its folder, name it with -f too`,
+      throw badArgsError(
+        `${lost.place}: --prune would delete ${quoteIfUnprintable(lost.key)}: such a file is not read with its folder, name it with -f too`,
       );
   }
 }
 
 /** The first key of a file that passes a test. Only what comes before an error in the file counts. */
-async function findKey(name: string, test: (key: Uint8Array) => boolean): Promise<Omit<Wanted, 'value'> | undefined> {
-  const file = await openEntries(name).catch(() => undefined);
+async function findKey(name: string, test: (key: Uint8Array) => boolean): Promise<Omit<DesiredKeyValue, 'value'> | undefined> {
+  const file = await openKeyValueFile(name).catch(() => undefined);
   try {
     for await (const { entry, line } of file?.read() ?? []) if (test(entry.key)) return { key: entry.key, place: `${name}:${line}` };
   } catch (error) {
@@ -125,10 +125,10 @@ async function findKey(name: string, test: (key: Uint8Array) => boolean): Promis
   return undefined;
 }
 
-async function* writes(inv: Invocation, wanted: readonly Wanted[]): AsyncGenerator<PairChange, void> {
-  const lookUps = new LookUps(inv);
-  for (let at = 0; at < wanted.length; at += lookedUpAtOnce) {
-    const some = wanted.slice(at, at + lookedUpAtOnce);
+async function* planWrites(inv: CommandInvocation, wanted: readonly DesiredKeyValue[]): AsyncGenerator<PlannedChange, void> {
+  const lookUps = new BatchedKeyReader(inv);
+  for (let at = 0; at < wanted.length; at += lookupBatchKeys) {
+    const some = wanted.slice(at, at + lookupBatchKeys);
     const found = await lookUps.find(some.map(({ key }) => key));
     for (const [i, { key, value }] of some.entries()) {
       const now = found[i];
@@ -137,7 +137,7 @@ async function* writes(inv: Invocation, wanted: readonly Wanted[]): AsyncGenerat
       yield {
         sign: now === undefined ? '+' : '~',
         key,
-        compare: [unchangedSince(key, now?.modRevision ?? 0)],
+        compare: [modRevisionGuard(key, now?.modRevision ?? 0)],
         operations: [{ requestPut: { key, value } }],
         bytes: key.length + value.length,
       };
@@ -146,28 +146,28 @@ async function* writes(inv: Invocation, wanted: readonly Wanted[]): AsyncGenerat
 }
 
 /** Plans to delete the keys below a prefix that are in no file. */
-async function* removals(inv: Invocation, wanted: readonly Wanted[], prefix: Uint8Array): AsyncGenerator<PairChange, void> {
+async function* planDeletes(inv: CommandInvocation, wanted: readonly DesiredKeyValue[], prefix: Uint8Array): AsyncGenerator<PlannedChange, void> {
   const kept = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
   const client = await inv.client();
   const request = { ...prefixRange(prefix), keysOnly: true };
-  for await (const { kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
+  for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
     for (const { key, modRevision } of kvs)
       if (!kept.has(asBuffer(key).toString('latin1')))
         yield {
           sign: '-',
           key,
-          compare: [unchangedSince(key, modRevision)],
+          compare: [modRevisionGuard(key, modRevision)],
           operations: [{ requestDeleteRange: { key } }],
           bytes: key.length,
         };
 }
 
-async function* changesFor(inv: Invocation, wanted: readonly Wanted[], pruned: Uint8Array | undefined): AsyncGenerator<PairChange, void> {
-  yield* writes(inv, wanted);
-  if (pruned !== undefined) yield* removals(inv, wanted, pruned);
+async function* planChanges(inv: CommandInvocation, wanted: readonly DesiredKeyValue[], pruned: Uint8Array | undefined): AsyncGenerator<PlannedChange, void> {
+  yield* planWrites(inv, wanted);
+  if (pruned !== undefined) yield* planDeletes(inv, wanted, pruned);
 }
 
-export const apply: CommandSpec = {
+export const applyCommand: CommandSpec = {
   name: 'apply',
   args: '',
   group: 'Key-value commands',
@@ -182,7 +182,7 @@ export const apply: CommandSpec = {
     { command: 'apply -f config/ --prune=app/', about: 'and delete the others below app/' },
   ],
   flags: [
-    ...guardFlags,
+    ...confirmationFlags,
     {
       name: 'filename',
       short: 'f',
@@ -196,16 +196,16 @@ export const apply: CommandSpec = {
   required: ['filename'],
   async run(inv) {
     const { flags } = inv;
-    if (inv.args.length > 0) throw badArgs('apply command accepts no arguments: name files with -f');
+    if (inv.args.length > 0) throw badArgsError('apply command accepts no arguments: name files with -f');
     const given = flags.strings('filename');
-    const names = given.flatMap((name) => filesOf(name));
+    const names = given.flatMap((name) => listInputFiles(name));
     if (names.length === 0) throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files');
-    const wanted = await wantedPairs(names);
-    const prefix = flags.given('prune') ? toBytes(flags.string('prune')) : undefined;
+    const wanted = await readDesiredKeyValues(names);
+    const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
     // With a wrong folder, --prune would delete everything below the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
-      throw badArgs(`no key of the files begins with ${printable(prefix)}: --prune would delete all that do; \`del --prefix\` does that`);
-    if (prefix !== undefined) await refuseUnread(given, names, wanted, prefix);
-    await carryOut(inv, changesFor(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');
+      throw badArgsError(`no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete all that do; \`del --prefix\` does that`);
+    if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
+    await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');
   },
 };

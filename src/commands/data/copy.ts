@@ -1,31 +1,31 @@
-import { transferChanges } from '../../client/transfer.ts';
-import { guardFlags } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { planCopyOrMove } from '../../client/transfer.ts';
+import { confirmationFlags } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs } from '../process/exit.ts';
-import { toBytes } from '../text/quote.ts';
-import { pairsOf, type Side } from './diff.ts';
-import { carryOut } from './pair-changes.ts';
+import { badArgsError } from '../process/exit.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
+import { confirmAndApplyPlan } from './pair-changes.ts';
 
-async function run(inv: Invocation, name: string, move: boolean): Promise<void> {
+async function run(inv: CommandInvocation, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;
-  if (inv.args.length !== 2 || from === '' || to === '') throw badArgs(`${name} command needs two prefixes or, with --one, two keys`);
+  if (inv.args.length !== 2 || from === '' || to === '') throw badArgsError(`${name} command needs two prefixes or, with --one, two keys`);
   const one = inv.flags.bool('one');
-  if (one && from === to) throw badArgs('both keys are the same');
-  if (!one && (to.startsWith(from) || from.startsWith(to))) throw badArgs('neither prefix may begin with the other');
+  if (one && from === to) throw badArgsError('both keys are the same');
+  if (!one && (to.startsWith(from) || from.startsWith(to))) throw badArgsError('neither prefix may begin with the other');
   const client = await inv.client();
-  const side = (text: string): Side => ({ client, prefix: toBytes(text), revision: 0, one });
+  const side = (text: string): DiffSide => ({ client, prefix: argumentToBytes(text), revision: 0, one });
   const options = { move, overwrite: inv.flags.bool('overwrite') };
-  await carryOut(inv, transferChanges(pairsOf(inv, side(from)), pairsOf(inv, side(to)), options));
+  await confirmAndApplyPlan(inv, planCopyOrMove(readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to)), options));
 }
 
 const flags = [
-  ...guardFlags,
+  ...confirmationFlags,
   { name: 'one', type: 'bool', usage: 'this key alone, not those that begin with it' },
   { name: 'overwrite', type: 'bool', usage: 'change keys that are there with another value, or under another lease' },
 ] as const;
 
-export const copy: CommandSpec = {
+export const copyCommand: CommandSpec = {
   name: 'copy',
   args: '<from> <to>',
   group: 'Key-value commands',
@@ -44,7 +44,7 @@ export const copy: CommandSpec = {
   run: (inv) => run(inv, 'copy', false),
 };
 
-export const rename: CommandSpec = {
+export const renameCommand: CommandSpec = {
   name: 'rename',
   args: '<from> <to>',
   group: 'Key-value commands',

@@ -1,8 +1,8 @@
 /** Reads tables of keys and values, as written by spreadsheets and `-w csv`. */
 import { CommandError } from '../process/exit.ts';
-import { RowReader } from './csv-rows.ts';
-import { excerpt, invalidInput, isComment, type Line } from './input-text.ts';
-import { base64Bytes, type Entry, parseLease, type Placed } from './records.ts';
+import { CsvRowReader } from './csv-rows.ts';
+import { quoteExcerpt, invalidInputError, isCommentLine, type InputLine } from './input-text.ts';
+import { tryDecodeBase64, type FileKeyValue, parseHexLeaseId, type PositionedKeyValue } from './records.ts';
 
 /**
  * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A
@@ -18,9 +18,9 @@ const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde
  */
 const ownTitle = 'modRevision';
 /** Cells before which `-w csv` and spreadsheets put an apostrophe, to mark them as text. */
-const guarded = /^'(?='|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
+const apostropheEscapedPattern = /^'(?='|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
 
-export interface CsvShape {
+export interface CsvLayout {
   readonly separator: string;
   /** The line number of the titles; 0 without them. */
   readonly headLine: number;
@@ -34,9 +34,9 @@ export interface CsvShape {
 }
 
 /** The cells of a line that is a complete row; none otherwise. */
-function titlesOf({ text }: Line, separator: string): string[] {
+function parseHeaderCells({ text }: InputLine, separator: string): string[] {
   try {
-    return new RowReader(separator).read(text.trimEnd(), '')?.map((title) => title.trim()) ?? [];
+    return new CsvRowReader(separator).read(text.trimEnd(), '')?.map((title) => title.trim()) ?? [];
   } catch (error) {
     if (error instanceof CommandError) return [];
     throw error;
@@ -44,25 +44,25 @@ function titlesOf({ text }: Line, separator: string): string[] {
 }
 
 /** A word before the value's title must begin the key's, too: `hostname,default value` may be a pair. */
-function areTitles(key: string, value: string): boolean {
+function areHeaders(key: string, value: string): boolean {
   const [title, word = ''] = valueTitle.exec(value.toLowerCase()) ?? [];
   return title !== undefined && keyTitle.test(key) && key.toLowerCase().startsWith(word.slice(0, -1));
 }
 
 /** Whether the first row of a table without known titles may be other titles. */
-function mayBeTitles([key = '', value = '']: readonly string[]): boolean {
+function mayBeHeaders([key = '', value = '']: readonly string[]): boolean {
   const [title, word] = valueTitle.exec(value) ?? [];
   if (title !== undefined && !key.includes('/') && (word === undefined || keyTitle.test(key))) return true;
   return /^([Kk]ey|KEY|Name|Setting|Parameter|Property|Variable)$/.test(key);
 }
 
 /** Whether a line has the column titles `key` and `value`. */
-export const hasTitles = (line: Line): boolean => titledShape(line) !== undefined;
+export const isCsvHeaderLine = (line: InputLine): boolean => layoutFromHeader(line) !== undefined;
 
 /** The layout of a table by its titles, which must include `key` and `value`. */
-function titledShape(line: Line): CsvShape | undefined {
+function layoutFromHeader(line: InputLine): CsvLayout | undefined {
   for (const separator of separators) {
-    const titles = titlesOf(line, separator);
+    const titles = parseHeaderCells(line, separator);
     const small = titles.map((title) => title.toLowerCase());
     const [key, value] = [small.indexOf('key'), small.indexOf('value')];
     if (key < 0 || value < 0) continue;
@@ -74,9 +74,9 @@ function titledShape(line: Line): CsvShape | undefined {
 }
 
 /** Whether a line could be a pair, unlike text above the titles. */
-const isPairLine = (line: Line): boolean =>
+const isKeyValueLine = (line: InputLine): boolean =>
   separators.some((separator) => {
-    const cells = titlesOf(line, separator);
+    const cells = parseHeaderCells(line, separator);
     return cells.length === 2 && cells.every((cell) => cell !== '');
   });
 
@@ -84,39 +84,39 @@ const isPairLine = (line: Line): boolean =>
  * Recognises the layout of a table by its first lines. A table with two columns needs no titles.
  * @throws CommandError
  */
-export function csvShape(name: string, lines: readonly Line[]): CsvShape {
+export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvLayout {
   // Some spreadsheets write this line to name the separator.
   const named = /^sep=(.)$/i.exec(lines[0]?.text.trimEnd() ?? '')?.[1];
   const rows = named === undefined ? lines : lines.slice(1);
   const candidates = named === undefined ? separators : [named];
-  const twoColumns = (separator: string, headLine: number): CsvShape => {
+  const twoColumns = (separator: string, headLine: number): CsvLayout => {
     return { separator, headLine, key: 0, value: 1, cells: 2, lease: undefined, isOwn: false };
   };
   for (const line of rows) {
-    const shape = titledShape(line);
+    const shape = layoutFromHeader(line);
     if (shape !== undefined) return shape;
     for (const separator of candidates) {
-      const [key = '', value = '', ...more] = titlesOf(line, separator);
-      if (more.length === 0 && areTitles(key, value)) return twoColumns(separator, line.number);
+      const [key = '', value = '', ...more] = parseHeaderCells(line, separator);
+      if (more.length === 0 && areHeaders(key, value)) return twoColumns(separator, line.number);
     }
-    if (isPairLine(line)) break;
+    if (isKeyValueLine(line)) break;
   }
   const [first = { text: '', number: 1, at: 0 }] = rows;
-  const [separator, another] = candidates.filter((candidate) => titlesOf(first, candidate).length === 2);
-  if (separator === undefined || another !== undefined || mayBeTitles(titlesOf(first, separator)))
-    throw invalidInput(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
+  const [separator, another] = candidates.filter((candidate) => parseHeaderCells(first, candidate).length === 2);
+  if (separator === undefined || another !== undefined || mayBeHeaders(parseHeaderCells(first, separator)))
+    throw invalidInputError(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
   return twoColumns(separator, first.number - 1);
 }
 
-function bytesOf(cell: string, { isOwn }: CsvShape, where: string): Uint8Array {
-  if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(guarded, ''), 'utf8');
-  if (!isOwn) throw invalidInput(`${where}: is ${excerpt(cell)} text, or bytes? Put an apostrophe before text`);
-  const bytes = base64Bytes(cell.slice('base64:'.length));
-  if (bytes === undefined) throw invalidInput(`${where}: ${excerpt(cell)} is not valid base64`);
+function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Array {
+  if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(apostropheEscapedPattern, ''), 'utf8');
+  if (!isOwn) throw invalidInputError(`${where}: is ${quoteExcerpt(cell)} text, or bytes? Put an apostrophe before text`);
+  const bytes = tryDecodeBase64(cell.slice('base64:'.length));
+  if (bytes === undefined) throw invalidInputError(`${where}: ${quoteExcerpt(cell)} is not valid base64`);
   return bytes;
 }
 
-interface Row extends Line {
+interface Row extends InputLine {
   readonly cells: readonly string[];
 }
 
@@ -124,12 +124,12 @@ interface Row extends Line {
  * Whether the first line of a row is a comment that cannot be a pair.
  * @throws CommandError for a comment or a heading that could be one
  */
-function isSkipped(line: Line, name: string, shape: CsvShape): boolean {
-  const isMarked = isComment(line.text) || /^\s*\/\*\s/.test(line.text);
+function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
+  const isMarked = isCommentLine(line.text) || /^\s*\/\*\s/.test(line.text);
   // `-w csv` writes keys that begin with # like any other, and no comments.
-  if (shape.isOwn) return isMarked && !/^(#|\/\/)\S/.test(line.text) && titlesOf(line, shape.separator).length !== shape.cells;
+  if (shape.isOwn) return isMarked && !/^(#|\/\/)\S/.test(line.text) && parseHeaderCells(line, shape.separator).length !== shape.cells;
   if (!isMarked && !/^\p{Lu}/u.test(line.text)) return false;
-  const cells = titlesOf(line, shape.separator);
+  const cells = parseHeaderCells(line, shape.separator);
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (isMarked) {
     const isPair = key !== undefined && value !== undefined && cells.slice(shape.cells).every((cell) => cell === '');
@@ -137,16 +137,16 @@ function isSkipped(line: Line, name: string, shape: CsvShape): boolean {
     if (!isPair && cells.length > 0) return true;
   } else if (key === undefined || key !== cells.join('') || !key.includes(' ') || key.includes('/')) return false;
   const what = isMarked ? 'comment' : 'heading';
-  throw invalidInput(`${name}:${line.number}: is this a ${what} or a key? Remove the line, or put the key in double quotes`);
+  throw invalidInputError(`${name}:${line.number}: is this a ${what} or a key? Remove the line, or put the key in double quotes`);
 }
 
 /**
  * The rows below the titles, without comments and empty ones. `text` is the first line of a row.
  * @throws CommandError
  */
-async function* rowsOf(lines: AsyncIterable<Line>, name: string, shape: CsvShape): AsyncGenerator<Row, void> {
-  const reader = new RowReader(shape.separator);
-  let first: Line | undefined;
+async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<Row, void> {
+  const reader = new CsvRowReader(shape.separator);
+  let first: InputLine | undefined;
   for await (const line of lines) {
     // A byte order mark before a row comes from joined files.
     const text = first === undefined && !shape.isOwn ? line.text.replace(/^\ufeff/, '') : line.text;
@@ -158,47 +158,47 @@ async function* rowsOf(lines: AsyncIterable<Line>, name: string, shape: CsvShape
     if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
     first = undefined;
   }
-  if (first !== undefined) throw invalidInput(`${name}:${first.number}: the quote of a cell is not closed`);
+  if (first !== undefined) throw invalidInputError(`${name}:${first.number}: the quote of a cell is not closed`);
 }
 
 /** @throws CommandError */
-function entryOf(cells: readonly string[], shape: CsvShape, where: string): Entry {
+function parseRow(cells: readonly string[], shape: CsvLayout, where: string): FileKeyValue {
   const [key, value] = [cells[shape.key], cells[shape.value]];
-  if (key === undefined || value === undefined) throw invalidInput(`${where}: ${cells.length} cells where a key and a value are expected`);
+  if (key === undefined || value === undefined) throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`);
   if (cells.slice(shape.cells).some((cell) => cell !== ''))
-    throw invalidInput(
+    throw invalidInputError(
       `${where}: ${cells.length} cells where ${shape.cells} are expected: put a value with ${JSON.stringify(shape.separator)} in it in quotes`,
     );
-  if (key === '') throw invalidInput(`${where}: no key`);
+  if (key === '') throw invalidInputError(`${where}: no key`);
   const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
   return {
-    key: bytesOf(key, shape, where),
-    value: bytesOf(value, shape, where),
-    lease: lease === '' ? 0n : parseLease(lease, where),
+    key: decodeCell(key, shape, where),
+    value: decodeCell(value, shape, where),
+    lease: lease === '' ? 0n : parseHexLeaseId(lease, where),
     ttlSeconds: undefined,
   };
 }
 
 /** The pairs of a table. @throws CommandError */
-export async function* csvEntries(lines: AsyncIterable<Line>, name: string, shape: CsvShape): AsyncGenerator<Placed, void> {
+export async function* readCsvKeyValues(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<PositionedKeyValue, void> {
   // Column titles between rows come from joined files, or from a heading that was taken for a row.
   // As the first or the last row, they can only be data.
   let titles: Row | undefined;
   let isFirst = true;
-  const placed = ({ cells, number: line, at }: Row): Placed => ({ entry: entryOf(cells, shape, `${name}:${line}`), at, line });
-  for await (const row of rowsOf(lines, name, shape)) {
+  const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({ entry: parseRow(cells, shape, `${name}:${line}`), at, line });
+  for await (const row of readRows(lines, name, shape)) {
     if (titles !== undefined)
-      throw invalidInput(
+      throw invalidInputError(
         `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; make a key of this name the last row`,
       );
-    if (!isFirst && looksLikeTitles(row.cells, shape)) titles = row;
+    if (!isFirst && looksLikeHeader(row.cells, shape)) titles = row;
     else yield placed(row);
     isFirst = false;
   }
   if (titles !== undefined) yield placed(titles);
 }
 
-function looksLikeTitles(cells: readonly string[], shape: CsvShape): boolean {
+function looksLikeHeader(cells: readonly string[], shape: CsvLayout): boolean {
   if (shape.isOwn) return cells.includes(ownTitle) && cells[shape.value] === 'value';
   const [key = '', value = ''] = [cells[shape.key], cells[shape.value]];
   return /^\s*(key|name|setting|parameter|property|variable)\s*$/i.test(key) && /^\s*value\s*$/i.test(value);

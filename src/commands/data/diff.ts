@@ -1,24 +1,24 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Client } from '../../client/client.ts';
-import { type Difference, pairDifferences, type Pairs } from '../../client/pair-differences.ts';
-import type { Decoded } from '../../decode/values.ts';
-import { clientOptions } from '../cli/client-options.ts';
+import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../client/pair-differences.ts';
+import type { DecodedValue } from '../../decode/values.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import { type Change, changeSink, isPlain, jsonStyleOf } from '../printers/changes.ts';
-import { badArgs, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { Collected, stderr } from '../process/output.ts';
-import { progress } from '../cli/progress.ts';
-import { rpcFailure } from '../cli/rpc-failure.ts';
+import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
+import { badArgsError, ExitCode } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { BufferedStdout, writeStderr } from '../process/output.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
-import { rangeParts } from '../kv/range-parts.ts';
-import { type JsonStyle, messageJson } from '../printers/json.ts';
-import { printable, toBytes } from '../text/quote.ts';
-import { counted } from '../cli/words.ts';
+import { readRangeInParts } from '../kv/range-parts.ts';
+import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { pluralizeCount } from '../cli/words.ts';
 
 /** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
-export interface Side {
+export interface DiffSide {
   readonly client: Client;
   readonly prefix: Uint8Array;
   /** 0 for the newest. */
@@ -27,51 +27,51 @@ export interface Side {
   readonly one?: boolean;
 }
 
-export const pairsOf = (inv: Invocation, side: Side): Pairs => ({ prefix: side.prefix, pairs: readPairs(inv, side) });
+export const readDiffSideKeyValues = (inv: CommandInvocation, side: DiffSide): SortedKeyValues => ({ prefix: side.prefix, pairs: scanKeyValues(inv, side) });
 
-async function* readPairs(inv: Invocation, side: Side): AsyncGenerator<KeyValue, undefined> {
+async function* scanKeyValues(inv: CommandInvocation, side: DiffSide): AsyncGenerator<KeyValue, undefined> {
   const range = side.one === true ? { key: side.prefix } : prefixRange(side.prefix);
   const request = { ...range, revision: side.revision };
-  for await (const { kvs } of rangeParts({ client: side.client, timeoutMs: inv.commandTimeoutMs }, request)) yield* kvs;
+  for await (const { kvs } of readRangeInParts({ client: side.client, timeoutMs: inv.commandTimeoutMs }, request)) yield* kvs;
   return undefined;
 }
 
-export function differences(
-  inv: Invocation,
-  left: Side,
-  right: Side,
+export function diffKeyRanges(
+  inv: CommandInvocation,
+  left: DiffSide,
+  right: DiffSide,
   wanted?: { readonly same: boolean },
-): AsyncGenerator<Difference | undefined, void> {
-  return pairDifferences(pairsOf(inv, left), pairsOf(inv, right), wanted);
+): AsyncGenerator<KeyValueDiff | undefined, void> {
+  return diffKeyValues(readDiffSideKeyValues(inv, left), readDiffSideKeyValues(inv, right), wanted);
 }
 
-const signs: Readonly<Record<Difference['change'], string>> = { added: '+', removed: '-', changed: '~', same: '=' };
+const signs: Readonly<Record<KeyValueDiff['change'], string>> = { added: '+', removed: '-', changed: '~', same: '=' };
 
-type Show = (value: Uint8Array) => Decoded | undefined;
+type Show = (value: Uint8Array) => DecodedValue | undefined;
 
 /**
  * Formats a difference: the key after a sign, and below it the values, unless only keys are
  * requested.
  */
-function shown(d: Difference, keysOnly: boolean, byLine: ByLine | undefined): string {
-  const head = `${signs[d.change]} ${printable(d.key)}\n`;
+function formatDifference(d: KeyValueDiff, keysOnly: boolean, byLine: LineDiffer | undefined): string {
+  const head = `${signs[d.change]} ${quoteIfUnprintable(d.key)}\n`;
   if (keysOnly) return head;
   const lines = byLine?.(d);
   if (lines !== undefined) return head + lines.map((line) => `    ${line}\n`).join('');
-  const value = (sign: string, kv: KeyValue | undefined): string => (kv === undefined ? '' : `    ${sign} ${printable(kv.value)}\n`);
+  const value = (sign: string, kv: KeyValue | undefined): string => (kv === undefined ? '' : `    ${sign} ${quoteIfUnprintable(kv.value)}\n`);
   return head + value('-', d.old) + value('+', d.new);
 }
 
 /** The differing lines; undefined when a value cannot be decoded. */
-type ByLine = (d: Difference) => readonly string[] | undefined;
+type LineDiffer = (d: KeyValueDiff) => readonly string[] | undefined;
 
-async function decodedLines(show: Show): Promise<ByLine> {
-  const { lineDifferences } = await import('./value-lines.ts');
+async function decodedLines(show: Show): Promise<LineDiffer> {
+  const { diffValueLines } = await import('./value-lines.ts');
   return (d) => {
     const textOf = (kv: KeyValue): string | undefined => (kv.value.length === 0 ? '' : show(kv.value)?.text());
     const [before, after] = [d.old && textOf(d.old), d.new && textOf(d.new)];
     if ((d.old !== undefined && before === undefined) || (d.new !== undefined && after === undefined)) return undefined;
-    return before === after ? ['  only in bytes that are not decoded'] : lineDifferences(before, after);
+    return before === after ? ['  only in bytes that are not decoded'] : diffValueLines(before, after);
   };
 }
 
@@ -79,7 +79,7 @@ async function decodedLines(show: Show): Promise<ByLine> {
  * Whether two values have the same decoded content. If decoding may hide a difference,
  * compares the bytes.
  */
-function sameContent({ old, new: other }: Difference, show: Show): boolean {
+function sameContent({ old, new: other }: KeyValueDiff, show: Show): boolean {
   if (old === undefined || other === undefined) return false;
   const [a, b] = [show(old.value), show(other.value)];
   return (
@@ -87,36 +87,36 @@ function sameContent({ old, new: other }: Difference, show: Show): boolean {
   );
 }
 
-function asChange(d: Difference, style: JsonStyle): Change {
+function asChange(d: KeyValueDiff, style: JsonStyle): PrintableChange {
   const pairs = (['old', 'new'] as const).flatMap((side) => (d[side] === undefined ? [] : [{ side, kv: d[side] }]));
   return {
     json: () =>
-      `{"change":"${d.change}"${pairs.map(({ side, kv }) => `,"${side}":${messageJson('mvccpb.KeyValue', kv, style)}`).join('')}}`,
+      `{"change":"${d.change}"${pairs.map(({ side, kv }) => `,"${side}":${formatMessageJson('mvccpb.KeyValue', kv, style)}`).join('')}}`,
     rows: pairs.map(({ side, kv }) => ({ cells: [d.change, side], kv })),
   };
 }
 
-async function sides(inv: Invocation): Promise<readonly [Side, Side]> {
+async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSide, DiffSide]> {
   const { flags, args } = inv;
-  if (args.length > 2) throw badArgs('diff command accepts at most two prefixes');
+  if (args.length > 2) throw badArgsError('diff command accepts at most two prefixes');
   const [prefix = '', otherPrefix = prefix] = args;
   const endpoints = flags.strings('other-endpoints');
   if (args.length < 2 && !flags.given('rev') && !flags.given('other-rev') && endpoints.length === 0)
-    throw badArgs('nothing to compare with: give another prefix, a revision (--rev, --other-rev), or --other-endpoints');
+    throw badArgsError('nothing to compare with: give another prefix, a revision (--rev, --other-rev), or --other-endpoints');
   const client = await inv.client();
-  const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptions(flags)), endpoints });
+  const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptionsFromFlags(flags)), endpoints });
   const revision = (name: string): number => {
     const value = flags.int(name);
-    if (value < 0) throw badArgs(`--${name} is a revision, or 0 for the newest`);
+    if (value < 0) throw badArgsError(`--${name} is a revision, or 0 for the newest`);
     return value;
   };
   return [
-    { client, prefix: toBytes(prefix), revision: revision('rev') },
-    { client: other, prefix: toBytes(otherPrefix), revision: revision('other-rev') },
+    { client, prefix: argumentToBytes(prefix), revision: revision('rev') },
+    { client: other, prefix: argumentToBytes(otherPrefix), revision: revision('other-rev') },
   ];
 }
 
-export const diff: CommandSpec = {
+export const diffCommand: CommandSpec = {
   name: 'diff',
   args: '[prefix] [other_prefix]',
   group: 'Key-value commands',
@@ -151,32 +151,32 @@ export const diff: CommandSpec = {
     const printer = await inv.printer();
     const { decode } = printer.options;
     const byLine = decode && (await decodedLines(decode));
-    const style = jsonStyleOf(printer);
-    const sink = isPlain(printer) ? undefined : changeSink(printer, ['change', 'side']);
-    const [left, right] = await sides(inv);
+    const style = changeJsonStyle(printer);
+    const sink = usesDefaultFormat(printer) ? undefined : createChangeSink(printer, ['change', 'side']);
+    const [left, right] = await parseDiffSides(inv);
     const keysOnly = inv.flags.bool('keys-only');
-    const counts: Record<Exclude<Difference['change'], 'same'>, number> = { added: 0, removed: 0, changed: 0 };
-    const out = new Collected();
-    const meter = await progress(inv, 'diff', (n) => counted(Math.round(n), 'key'));
+    const counts: Record<Exclude<KeyValueDiff['change'], 'same'>, number> = { added: 0, removed: 0, changed: 0 };
+    const out = new BufferedStdout();
+    const meter = await startProgressIndicator(inv, 'diff', (n) => pluralizeCount(Math.round(n), 'key'));
     let keys = 0;
     try {
-      for await (const d of differences(inv, left, right)) {
+      for await (const d of diffKeyRanges(inv, left, right)) {
         meter.update(++keys, 0);
         if (d === undefined || d.change === 'same' || (decode !== undefined && sameContent(d, decode))) continue;
         counts[d.change]++;
-        if (sink === undefined) out.text(shown(d, keysOnly, byLine));
+        if (sink === undefined) out.text(formatDifference(d, keysOnly, byLine));
         else sink.add(asChange(d, style));
       }
       sink?.end();
     } catch (error) {
-      throw rpcFailure(error, ExitCode.BadConnection);
+      throw rpcErrorToCommandError(error, ExitCode.BadConnection);
     } finally {
       meter.end();
       out.flush();
     }
     const differ = counts.added + counts.removed + counts.changed;
     if (differ === 0) return 0;
-    if (process.stderr.isTTY === true) stderr(`${counts.added} added, ${counts.removed} removed, ${counts.changed} changed\n`);
+    if (process.stderr.isTTY === true) writeStderr(`${counts.added} added, ${counts.removed} removed, ${counts.changed} changed\n`);
     return ExitCode.Error;
   },
 };

@@ -1,17 +1,17 @@
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { EtcdError } from '../../client/errors.ts';
-import { eachChange, etcdRevisionsMax, isHistoryCostly } from '../../client/key-history.ts';
+import { forEachHistoryEvent, etcdHistoryRevisionsMax, isHistoryCostly } from '../../client/key-history.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/keys.ts';
-import { rangeParts } from '../kv/range-parts.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
-import { fromBytes, printable, toBytes } from '../text/quote.ts';
+import { readRangeInParts } from '../kv/range-parts.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
 
-interface Folder {
+interface PrefixUsage {
   readonly name: string;
   keys: number;
   bytes: number;
@@ -23,10 +23,10 @@ interface Folder {
  * Maximum number of folders that are counted separately; keys of further ones are added to the last
  * known folder.
  */
-const foldersMax = 1_000_000;
+const prefixesMax = 1_000_000;
 
 /** The part of a key up to the `depth`-th slash after the prefix; the whole key if it has fewer. */
-function folderOf(name: string, from: number, depth: number): string {
+function prefixAtDepth(name: string, from: number, depth: number): string {
   let at = from;
   for (let i = 0; i < depth; i++) {
     const next = name.indexOf('/', at);
@@ -41,14 +41,14 @@ function folderOf(name: string, from: number, depth: number): string {
  * change.
  */
 async function countVersions(
-  inv: Invocation,
+  inv: CommandInvocation,
   range: KeyRange,
   to: number,
-  countersOf: (key: Uint8Array) => readonly Folder[],
+  countersOf: (key: Uint8Array) => readonly PrefixUsage[],
 ): Promise<void> {
   const client = await inv.client();
   const timeoutMs = inv.commandTimeoutMs;
-  const counted = new Set<Folder>();
+  const counted = new Set<PrefixUsage>();
   const count = ({ key, value }: KeyValue): void => {
     for (const one of countersOf(key)) {
       one.historyBytes += key.length + value.length;
@@ -58,11 +58,11 @@ async function countVersions(
   for (let compacted = 0; ;) {
     // If everything is compacted, there are no changes to read, and none would ever be reported.
     const since =
-      compacted >= to ? undefined : await eachChange(client, range, { from: compacted + 1, to, timeoutMs }, ({ kv }) => count(kv));
+      compacted >= to ? undefined : await forEachHistoryEvent(client, range, { from: compacted + 1, to, timeoutMs }, ({ kv }) => count(kv));
     if (since === undefined) {
       if (compacted === 0) return;
       try {
-        for await (const { kvs } of rangeParts({ client, timeoutMs }, { ...range, revision: compacted })) kvs.forEach(count);
+        for await (const { kvs } of readRangeInParts({ client, timeoutMs }, { ...range, revision: compacted })) kvs.forEach(count);
         return;
       } catch (error) {
         if (!(error instanceof EtcdError) || error.reason !== 'compacted' || compacted >= to) throw error;
@@ -75,16 +75,16 @@ async function countVersions(
 }
 
 /** Decides whether older versions are counted, and warns if they are skipped without a flag. */
-async function readsHistory(inv: Invocation, { key }: KeyRange, revision: number): Promise<boolean> {
+async function readsHistory(inv: CommandInvocation, { key }: KeyRange, revision: number): Promise<boolean> {
   if (inv.flags.bool('now') || inv.flags.bool('history')) return inv.flags.bool('history');
   if (!(await isHistoryCostly(await inv.client(), key, revision, inv.commandTimeoutMs))) return true;
-  stderr(
-    `older versions are not counted: this etcd has more than ${etcdRevisionsMax} revisions, and reading them blocks its writes; --history reads them anyway\n`,
+  writeStderr(
+    `older versions are not counted: this etcd has more than ${etcdHistoryRevisionsMax} revisions, and reading them blocks its writes; --history reads them anyway\n`,
   );
   return false;
 }
 
-export const du: CommandSpec = {
+export const duCommand: CommandSpec = {
   name: 'du',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -92,7 +92,7 @@ export const du: CommandSpec = {
   summary: 'Show where the bytes are',
   about: [
     'Shows the bytes of each folder below a prefix, names and values: as the store has them now, with all versions that were not compacted yet, and the number of keys. The largest come first.',
-    `The whole history is read for it; --now leaves that out. Reading a long history blocks the writes of an etcd, so there more than ${etcdRevisionsMax} revisions are read only with --history.`,
+    `The whole history is read for it; --now leaves that out. Reading a long history blocks the writes of an etcd, so there more than ${etcdHistoryRevisionsMax} revisions are read only with --history.`,
   ],
   examples: [
     { command: 'du', about: 'the whole store by its first folders' },
@@ -105,21 +105,21 @@ export const du: CommandSpec = {
   ],
   complete: ['keys'],
   async run(inv) {
-    if (inv.args.length > 1) throw badArgs('du command accepts at most one prefix');
+    if (inv.args.length > 1) throw badArgsError('du command accepts at most one prefix');
     const depth = inv.flags.int('depth');
-    if (depth < 1) throw badArgs('--depth is at least 1');
-    if (inv.flags.bool('now') && inv.flags.bool('history')) throw badArgs('--now and --history cannot be used together');
+    if (depth < 1) throw badArgsError('--depth is at least 1');
+    if (inv.flags.bool('now') && inv.flags.bool('history')) throw badArgsError('--now and --history cannot be used together');
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
-    const prefix = toBytes(inv.args[0] ?? '');
-    const from = fromBytes(prefix).length;
-    const folders = new Map<string, Folder>();
-    const total: Folder = { name: printable(prefix), keys: 0, bytes: 0, historyBytes: 0 };
-    const countersOf = (key: Uint8Array): readonly Folder[] => {
-      const name = folderOf(fromBytes(key), from, depth);
+    const prefix = argumentToBytes(inv.args[0] ?? '');
+    const from = bytesToArgument(prefix).length;
+    const folders = new Map<string, PrefixUsage>();
+    const total: PrefixUsage = { name: quoteIfUnprintable(prefix), keys: 0, bytes: 0, historyBytes: 0 };
+    const countersOf = (key: Uint8Array): readonly PrefixUsage[] => {
+      const name = prefixAtDepth(bytesToArgument(key), from, depth);
       let folder = folders.get(name);
-      if (folder === undefined && folders.size < foldersMax)
-        folders.set(name, (folder = { name: printable(toBytes(name)), keys: 0, bytes: 0, historyBytes: 0 }));
+      if (folder === undefined && folders.size < prefixesMax)
+        folders.set(name, (folder = { name: quoteIfUnprintable(argumentToBytes(name)), keys: 0, bytes: 0, historyBytes: 0 }));
       return folder === undefined ? [total] : [folder, total];
     };
     const range = prefixRange(prefix);
@@ -128,7 +128,7 @@ export const du: CommandSpec = {
     const revision = header?.revision ?? 0;
     const history = await readsHistory(inv, range, revision);
     if (history) await countVersions(inv, range, revision, countersOf);
-    for await (const { kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, revision }))
+    for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, revision }))
       for (const { key, value } of kvs)
         for (const one of countersOf(key)) {
           one.keys++;
@@ -140,7 +140,7 @@ export const du: CommandSpec = {
       inv.page(`${JSON.stringify({ total, folders: sorted })}\n`);
       return;
     }
-    const cells = (f: Folder): readonly string[] => [
+    const cells = (f: PrefixUsage): readonly string[] => [
       humanBytes(f.bytes),
       ...(history ? [humanBytes(f.historyBytes)] : []),
       String(f.keys),

@@ -4,16 +4,16 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { KV } from '../../api/gen/methods.ts';
 import { equalBytes, utf8Text } from '../../base/bytes.ts';
-import { DecodeError } from '../../api/proto-io.ts';
-import type { Editable } from '../../decode/editable.ts';
-import { endedAs } from '../../decode/line-end.ts';
-import { decodeFlags, shownDecoded } from '../cli/decode-flags.ts';
+import { ProtoDecodeError } from '../../api/proto-io.ts';
+import type { EditableValue } from '../../decode/editable.ts';
+import { stripAddedFinalNewline } from '../../decode/line-end.ts';
+import { decodeFlags, displayDecoderFromFlags } from '../cli/decode-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { stderr } from '../process/output.ts';
-import { toBytes } from '../text/quote.ts';
-import { writeSeen } from './guarded-writes.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { writeStderr } from '../process/output.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import { putIfUnmodified } from './guarded-writes.ts';
 
 /** Longest name of the temporary file; with its extension, it must fit in 255 bytes. */
 const fileNameMax = 100;
@@ -31,7 +31,7 @@ function fileNameFor(key: string): string {
  * connections stay open for hours.
  * @throws CommandError
  */
-async function edited(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array> {
+async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array> {
   const editor = env['VISUAL'] || env['EDITOR'] || 'vi';
   const { spawn } = await import('node:child_process');
   // Ctrl-C is meant for the editor.
@@ -52,26 +52,26 @@ async function edited(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array>
   return readFileSync(file);
 }
 
-const hasMark = (text: Uint8Array): boolean => text[0] === 0xef && text[1] === 0xbb && text[2] === 0xbf;
+const hasBom = (text: Uint8Array): boolean => text[0] === 0xef && text[1] === 0xbb && text[2] === 0xbf;
 
 /** Removes a byte order mark that the editor has added. */
-const withoutNewMark = (saved: Uint8Array, before: Uint8Array): Uint8Array =>
-  hasMark(saved) && !hasMark(before) ? saved.subarray(3) : saved;
+const stripAddedBom = (saved: Uint8Array, before: Uint8Array): Uint8Array =>
+  hasBom(saved) && !hasBom(before) ? saved.subarray(3) : saved;
 
 /** Converts the edited text to the new value. @throws CommandError */
-function valueOf(changed: Uint8Array, before: Uint8Array, form: Editable | undefined): Uint8Array {
-  if (form === undefined) return endedAs(before, changed);
+function parseEditedValue(changed: Uint8Array, before: Uint8Array, form: EditableValue | undefined): Uint8Array {
+  if (form === undefined) return stripAddedFinalNewline(before, changed);
   const refused = (why: string): CommandError => new CommandError(ExitCode.Error, `nothing was written: ${why}`);
   if (form.readOnly !== undefined) throw refused(form.readOnly);
   if (!isUtf8(changed)) throw refused('your text is no UTF-8');
   try {
     return form.bytesOf(utf8Text(changed));
   } catch (error) {
-    throw error instanceof DecodeError ? refused(error.message) : error;
+    throw error instanceof ProtoDecodeError ? refused(error.message) : error;
   }
 }
 
-export const edit: CommandSpec = {
+export const editCommand: CommandSpec = {
   name: 'edit',
   args: '<key>',
   group: 'Key-value commands',
@@ -91,13 +91,13 @@ export const edit: CommandSpec = {
   complete: ['keys'],
   async run(inv) {
     const [name] = inv.args;
-    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgs('edit command needs one key');
-    const key = toBytes(name);
-    const decode = await shownDecoded(inv.flags);
+    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgsError('edit command needs one key');
+    const key = argumentToBytes(name);
+    const decode = await displayDecoderFromFlags(inv.flags);
     const [kv] = (await inv.call(KV.range, { key })).kvs;
     const value = kv?.value ?? new Uint8Array(0);
     const decoded = decode?.(value);
-    const form = decoded && (await import('../../decode/editable.ts')).editable(value, decoded);
+    const form = decoded && (await import('../../decode/editable.ts')).toEditableValue(value, decoded);
     const before = form === undefined ? value : Buffer.from(form.text, 'utf8');
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-edit-'));
     const base = fileNameFor(name);
@@ -107,21 +107,21 @@ export const edit: CommandSpec = {
       chmodSync(dir, 0o700);
       writeFileSync(file, before, { mode: 0o600 });
       try {
-        const changed = withoutNewMark(await edited(inv.program.env, file), before);
-        const newValue = equalBytes(changed, before) ? value : valueOf(changed, before, form);
-        if (equalBytes(newValue, value)) stderr('nothing was changed\n');
-        else await writeSeen(inv, { key, value: newValue, ignoreLease: kv !== undefined }, kv?.modRevision ?? 0);
+        const changed = stripAddedBom(await runEditor(inv.program.env, file), before);
+        const newValue = equalBytes(changed, before) ? value : parseEditedValue(changed, before, form);
+        if (equalBytes(newValue, value)) writeStderr('nothing was changed\n');
+        else await putIfUnmodified(inv, { key, value: newValue, ignoreLease: kv !== undefined }, kv?.modRevision ?? 0);
         return;
       } catch (problem) {
         // If the editor was killed or lost its terminal, keep the file: it may contain hours of
         // work.
         keep = existsSync(file) && !equalBytes(readFileSync(file), before);
-        if (keep) stderr(`Your text is in ${file}\n`);
+        if (keep) writeStderr(`Your text is in ${file}\n`);
         throw problem;
       }
     } catch (problem) {
       if (problem instanceof CommandError) throw problem;
-      throw new CommandError(ExitCode.IO, ioText(problem));
+      throw new CommandError(ExitCode.IO, formatIoError(problem));
     } finally {
       if (!keep) rmSync(dir, { recursive: true, force: true });
     }

@@ -2,8 +2,8 @@
  * Reads `NAME=value` lines, as in shells, containers and dotenv. Refuses lines that these programs
  * interpret differently.
  */
-import { excerpt, invalidInput, type Line, textBytesMax } from './input-text.ts';
-import { type Placed, textPair } from './records.ts';
+import { quoteExcerpt, invalidInputError, type InputLine, inputTextBytesMax } from './input-text.ts';
+import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
 
 /**
  * A name may be a key such as `/app/port`, but does not begin like a comment of any format. With
@@ -16,7 +16,7 @@ const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
 
 /** Whether a file with this line contains environment variables. */
-export function isEnvironmentLine(line: string): boolean {
+export function isDotenvLine(line: string): boolean {
   return assignment.test(line);
 }
 
@@ -36,17 +36,17 @@ function closingQuote(text: string): number {
  * @throws CommandError
  */
 function quotedValue(text: string, end: number, where: string): string {
-  if (!rest.test(text.slice(end + 1))) throw invalidInput(`${where}: there is text behind the closing quote of the value`);
+  if (!rest.test(text.slice(end + 1))) throw invalidInputError(`${where}: there is text behind the closing quote of the value`);
   const inner = text.slice(1, end);
   if (text.startsWith("'")) return inner;
   return inner.replace(/\\([^])|\$[\w{($]+/g, (whole, c: string | undefined) => {
     // Shells and docker compose would insert a variable here, other programs would not.
     if (c === undefined)
-      throw invalidInput(
-        `${where}: programs do not agree on what ${excerpt(whole).slice(1, -1)} is in double quotes: write its value, or \\$ for the character`,
+      throw invalidInputError(
+        `${where}: programs do not agree on what ${quoteExcerpt(whole).slice(1, -1)} is in double quotes: write its value, or \\$ for the character`,
       );
     const meant = escapes[c];
-    if (meant === undefined) throw invalidInput(`${where}: unknown escape ${whole}`);
+    if (meant === undefined) throw invalidInputError(`${where}: unknown escape ${whole}`);
     return meant;
   });
 }
@@ -58,36 +58,36 @@ function plainValue(text: string, where: string): string {
   const value = text.slice(0, end);
   if (!/["'#\\$`]|^[ \t]|[ \t]\/\/[ \t]/.test(value)) return value;
   const how = value.includes("'") ? 'double quotes, as in NAME="it\'s"' : "single quotes, as in NAME='value'";
-  throw invalidInput(`${where}: programs do not agree on what this value is: put it in ${how}`);
+  throw invalidInputError(`${where}: programs do not agree on what this value is: put it in ${how}`);
 }
 
 /** The pairs of a file. A quoted value may span several lines. @throws CommandError */
-export async function* environmentEntries(lines: AsyncIterable<Line>, name: string): AsyncGenerator<Placed, void> {
+export async function* readDotenvKeyValues(lines: AsyncIterable<InputLine>, name: string): AsyncGenerator<PositionedKeyValue, void> {
   let open: { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] } | undefined;
   let openedAt = 0;
   for await (const { text, number, at } of lines) {
     if (open !== undefined) {
       open.texts.push(text.replace(/\r$/, ''));
-      if (at - openedAt > textBytesMax) break;
+      if (at - openedAt > inputTextBytesMax) break;
       // Search only the new line: searching the whole text each time would take long.
       if (closingQuote(open.quote + text) < 0) continue;
       const whole = open.texts.join('\n');
-      yield { entry: textPair(open.variable, quotedValue(whole, closingQuote(whole), `${name}:${open.line}`)), at, line: open.line };
+      yield { entry: keyValueFromStrings(open.variable, quotedValue(whole, closingQuote(whole), `${name}:${open.line}`)), at, line: open.line };
       open = undefined;
       continue;
     }
     if (text.trim() === '' || text.trimStart().startsWith('#')) continue;
     openedAt = at;
     const where = `${name}:${number}`;
-    if (text.trimStart().startsWith('[')) throw invalidInput(`${where}: INI sections are not supported: write the full name of each key`);
+    if (text.trimStart().startsWith('[')) throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
     const [, variable, value] = assignment.exec(text) ?? [];
-    if (variable === undefined || value === undefined) throw invalidInput(`${where}: neither NAME=value nor a comment`);
-    if (!/^["']/.test(value)) yield { entry: textPair(variable, plainValue(value, where)), at, line: number };
+    if (variable === undefined || value === undefined) throw invalidInputError(`${where}: neither NAME=value nor a comment`);
+    if (!/^["']/.test(value)) yield { entry: keyValueFromStrings(variable, plainValue(value, where)), at, line: number };
     else {
       const end = closingQuote(value);
-      if (end >= 0) yield { entry: textPair(variable, quotedValue(value, end, where)), at, line: number };
+      if (end >= 0) yield { entry: keyValueFromStrings(variable, quotedValue(value, end, where)), at, line: number };
       else open = { variable, quote: value.charAt(0), line: number, texts: [value.replace(/\r$/, '')] };
     }
   }
-  if (open !== undefined) throw invalidInput(`${name}:${open.line}: the quote of this value is not closed`);
+  if (open !== undefined) throw invalidInputError(`${name}:${open.line}: the quote of this value is not closed`);
 }

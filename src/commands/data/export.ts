@@ -1,24 +1,24 @@
 import { statSync } from 'node:fs';
 import { Lease } from '../../api/gen/methods.ts';
-import { endObject, headObject, pairObject } from '../../client/export-records.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { ioText } from '../process/io-text.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { PartFile, WrittenByOther } from '../process/part-file.ts';
-import { progress } from '../cli/progress.ts';
+import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../client/export-records.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
-import { rangeParts } from '../kv/range-parts.ts';
-import { counted } from '../cli/words.ts';
-import { toBytes } from '../text/quote.ts';
+import { readRangeInParts } from '../kv/range-parts.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { argumentToBytes } from '../text/quote.ts';
 
 /** Reads the granted TTL of each lease once. */
-class LeaseTimes {
-  readonly #inv: Invocation;
+class LeaseTtlCache {
+  readonly #inv: CommandInvocation;
   readonly #known = new Map<bigint, number>();
 
-  constructor(inv: Invocation) {
+  constructor(inv: CommandInvocation) {
     this.#inv = inv;
   }
 
@@ -34,21 +34,21 @@ class LeaseTimes {
   }
 }
 
-interface Shape {
+interface ExportFormat {
   begin(head: object): string;
   pair(o: object): string;
   end(): string;
 }
 
-const jsonLines: Shape = {
+const jsonLines: ExportFormat = {
   begin: (head) => `${JSON.stringify(head)}\n`,
   pair: (o) => `${JSON.stringify(o)}\n`,
-  end: () => `${JSON.stringify(endObject)}\n`,
+  end: () => `${JSON.stringify(exportEndRecord)}\n`,
 };
 
-async function yamlShape(): Promise<Shape> {
-  const [{ Document }, { yamlText }] = await Promise.all([import('yaml'), import('../../decode/yaml-text.ts')]);
-  const text = (o: unknown): string => yamlText(new Document(o));
+async function loadYamlFormat(): Promise<ExportFormat> {
+  const [{ Document }, { stringifyYamlDocument }] = await Promise.all([import('yaml'), import('../../decode/yaml-text.ts')]);
+  const text = (o: unknown): string => stringifyYamlDocument(new Document(o));
   const indented = (o: unknown): string =>
     text([o])
       .split('\n')
@@ -69,17 +69,17 @@ async function yamlShape(): Promise<Shape> {
 /**
  * The destination: standard output, or a file that appears under its name only when it is complete.
  */
-interface Target {
+interface ExportTarget {
   write(text: string): void;
   finish(): void;
   abandon(): void;
 }
 
-function fileTarget(given: string): Target {
+function fileTarget(given: string): ExportTarget {
   const failed = (error: unknown): CommandError => {
-    if (error instanceof WrittenByOther)
+    if (error instanceof ConcurrentFileWriteError)
       return new CommandError(ExitCode.IO, `${given} was not written: another process is writing it too`);
-    return error instanceof CommandError ? error : new CommandError(ExitCode.IO, ioText(error));
+    return error instanceof CommandError ? error : new CommandError(ExitCode.IO, formatIoError(error));
   };
   const tried = <T>(act: () => T): T => {
     try {
@@ -91,7 +91,7 @@ function fileTarget(given: string): Target {
   const file = tried(() => {
     if (statSync(given, { throwIfNoEntry: false })?.isDirectory() === true)
       throw new CommandError(ExitCode.IO, `open ${given}: is a directory`);
-    return new PartFile(given);
+    return new AtomicFileWriter(given);
   });
   return {
     write: (text) => tried(() => file.write(Buffer.from(text, 'utf8'))),
@@ -100,23 +100,23 @@ function fileTarget(given: string): Target {
   };
 }
 
-const standardOutput: Target = { write: stdout, finish: () => undefined, abandon: () => undefined };
+const standardOutput: ExportTarget = { write: writeStdout, finish: () => undefined, abandon: () => undefined };
 
-async function write(inv: Invocation, prefix: Uint8Array, shape: Shape, target: Target): Promise<{ keys: number; revision: number }> {
+async function write(inv: CommandInvocation, prefix: Uint8Array, shape: ExportFormat, target: ExportTarget): Promise<{ keys: number; revision: number }> {
   const client = await inv.client();
-  const leases = new LeaseTimes(inv);
-  const meter = await progress(inv, 'export', (n) => counted(Math.round(n), 'key'));
+  const leases = new LeaseTtlCache(inv);
+  const meter = await startProgressIndicator(inv, 'export', (n) => pluralizeCount(Math.round(n), 'key'));
   let revision = 0;
   let keys = 0;
   try {
     const request = { ...prefixRange(prefix), revision: inv.flags.int('rev') };
-    for await (const { head, kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, request)) {
+    for await (const { head, kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request)) {
       if (revision === 0) {
         revision = request.revision > 0 ? request.revision : (head.header?.revision ?? 0);
-        target.write(shape.begin(headObject(prefix, revision)));
+        target.write(shape.begin(exportHeaderRecord(prefix, revision)));
       }
       let text = '';
-      for (const kv of kvs) text += shape.pair(pairObject(kv, await leases.of(kv.lease)));
+      for (const kv of kvs) text += shape.pair(exportKeyValueRecord(kv, await leases.of(kv.lease)));
       if (text !== '') target.write(text);
       keys += kvs.length;
       meter.update(keys, head.count);
@@ -128,7 +128,7 @@ async function write(inv: Invocation, prefix: Uint8Array, shape: Shape, target: 
   return { keys, revision };
 }
 
-export const exportKeys: CommandSpec = {
+export const exportCommand: CommandSpec = {
   name: 'export',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -150,20 +150,20 @@ export const exportKeys: CommandSpec = {
   ],
   complete: ['keys'],
   async run(inv) {
-    if (inv.args.length > 1) throw badArgs('export command accepts at most one prefix');
+    if (inv.args.length > 1) throw badArgsError('export command accepts at most one prefix');
     const format = inv.flags.string('format');
     if (format !== 'jsonl' && format !== 'yaml')
       throw new CommandError(ExitCode.BadFeature, `unknown export format ${format}: jsonl or yaml`);
     await inv.client();
     if (inv.flags.given('write-out') && inv.flags.string('write-out') !== 'simple' && !inv.flags.given('format'))
-      stderr('hint: --format chooses what export writes, jsonl or yaml; -w does not\n');
-    const shape = format === 'yaml' ? await yamlShape() : jsonLines;
+      writeStderr('hint: --format chooses what export writes, jsonl or yaml; -w does not\n');
+    const shape = format === 'yaml' ? await loadYamlFormat() : jsonLines;
     const file = inv.flags.string('output');
     const target = file === '' || file === '-' ? standardOutput : fileTarget(file);
     try {
-      const { keys, revision } = await write(inv, toBytes(inv.args[0] ?? ''), shape, target);
+      const { keys, revision } = await write(inv, argumentToBytes(inv.args[0] ?? ''), shape, target);
       target.finish();
-      if (target !== standardOutput) stderr(`${counted(keys, 'key')} as of revision ${revision} written to ${file}\n`);
+      if (target !== standardOutput) writeStderr(`${pluralizeCount(keys, 'key')} as of revision ${revision} written to ${file}\n`);
     } catch (error) {
       target.abandon();
       throw error;

@@ -2,10 +2,10 @@
  * Reads YAML files of any size that `export` wrote, a few pairs at a time. Each pair begins with a
  * dash in the third column, where no line of a value can have one.
  */
-import type { Content } from './entries.ts';
-import { invalidInput, linesOf, yamlBytesMax } from './input-text.ts';
-import { entryOf, isExportHead, type Placed, prefixOf } from './records.ts';
-import { Fields, isList, type Tree } from './tree.ts';
+import type { KeyValueFileContent } from './entries.ts';
+import { invalidInputError, readInputLines, yamlBytesMax } from './input-text.ts';
+import { parseKeyValueRecord, isExportHeader, type PositionedKeyValue, parseExportPrefix } from './records.ts';
+import { DocumentMap, isDocumentList, type DocumentTree } from './tree.ts';
 
 /** Characters that are parsed at a time, unless a single pair is longer. */
 const partChars = 256 * 1024;
@@ -17,11 +17,11 @@ const dash = /^ {2}- /;
  * Undefined for other files, including exports that another program has rewritten: their lines may
  * be indented differently.
  */
-export async function exportedYaml(fd: number, name: string): Promise<Content | undefined> {
+export async function readYamlExport(fd: number, name: string): Promise<KeyValueFileContent | undefined> {
   const head: string[] = [];
   let headLines = 0;
   let first: string | undefined;
-  for await (const { text, number } of linesOf(fd, name)) {
+  for await (const { text, number } of readInputLines(fd, name)) {
     if (head.at(-1) === 'keys:') {
       first = text;
       break;
@@ -32,32 +32,32 @@ export async function exportedYaml(fd: number, name: string): Promise<Content | 
     if (!/^(export|prefix|prefix_base64|revision): ?|^keys:$/.test(text.trimEnd())) return undefined;
   }
   if (first === undefined || !dash.test(first)) return undefined;
-  const { yamlTrees } = await import('./yaml-tree.ts');
-  const [fields] = yamlTrees(head.join('\n'), name);
-  if (!(fields instanceof Fields) || !isExportHead(fields)) return undefined;
-  const pairs = (text: string, line: number): readonly Tree[] => {
-    const [list, ...more] = yamlTrees(text, name, line);
-    if (!isList(list) || more.length > 0) throw invalidInput(`${name}:${line}: an export has one list of pairs up to its end mark`);
+  const { parseYamlTrees } = await import('./yaml-tree.ts');
+  const [fields] = parseYamlTrees(head.join('\n'), name);
+  if (!(fields instanceof DocumentMap) || !isExportHeader(fields)) return undefined;
+  const pairs = (text: string, line: number): readonly DocumentTree[] => {
+    const [list, ...more] = parseYamlTrees(text, name, line);
+    if (!isDocumentList(list) || more.length > 0) throw invalidInputError(`${name}:${line}: an export has one list of pairs up to its end mark`);
     return list;
   };
   return {
-    prefix: prefixOf(fields, name),
-    async *read(): AsyncGenerator<Placed, void> {
+    prefix: parseExportPrefix(fields, name),
+    async *read(): AsyncGenerator<PositionedKeyValue, void> {
       let part: string[] = [];
       let chars = 0;
       let begin = 0;
       let ended = false;
-      const take = function* (at: number): Generator<Placed, void> {
+      const take = function* (at: number): Generator<PositionedKeyValue, void> {
         for (const o of part.length === 0 ? [] : pairs(part.join('\n'), begin)) {
-          if (!(o instanceof Fields)) throw invalidInput(`${name}:${begin}: not a pair of key and value`);
-          yield { entry: entryOf(o, `${name}:${o.line}`), at, line: o.line };
+          if (!(o instanceof DocumentMap)) throw invalidInputError(`${name}:${begin}: not a pair of key and value`);
+          yield { entry: parseKeyValueRecord(o, `${name}:${o.line}`), at, line: o.line };
         }
         part = [];
         chars = 0;
       };
-      for await (const { text, number, at } of linesOf(fd, name, 'blank too')) {
+      for await (const { text, number, at } of readInputLines(fd, name, 'blank too')) {
         if (number <= headLines) continue;
-        if (ended && !/^\s*(#|$)/.test(text)) throw invalidInput(`${name}:${number}: there is something behind the end mark`);
+        if (ended && !/^\s*(#|$)/.test(text)) throw invalidInputError(`${name}:${number}: there is something behind the end mark`);
         if (/^end: true\s*$/.test(text)) {
           yield* take(at);
           ended = true;
@@ -67,10 +67,10 @@ export async function exportedYaml(fd: number, name: string): Promise<Content | 
           part.push(text);
           chars += text.length + 1;
           if (chars > yamlBytesMax)
-            throw invalidInput(`${name}:${number}: a pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`);
+            throw invalidInputError(`${name}:${number}: a pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`);
         }
       }
-      if (!ended) throw invalidInput(`${name}: the end mark is missing: the file was cut off`);
+      if (!ended) throw invalidInputError(`${name}: the end mark is missing: the file was cut off`);
     },
   };
 }

@@ -4,14 +4,14 @@
  * mean something else.
  */
 import { basename } from 'node:path';
-import { hasTitles } from './csv-file.ts';
-import { isEnvironmentLine } from './env-file.ts';
-import type { Line } from './input-text.ts';
+import { isCsvHeaderLine } from './csv-file.ts';
+import { isDotenvLine } from './env-file.ts';
+import type { InputLine } from './input-text.ts';
 
 /** `yaml` includes JSON, of which YAML is a superset. */
-export type FileFormat = 'json' | 'yaml' | 'csv' | 'env';
+export type KeyValueFileFormat = 'json' | 'yaml' | 'csv' | 'env';
 
-const byName: readonly (readonly [RegExp, FileFormat])[] = [
+const byName: readonly (readonly [RegExp, KeyValueFileFormat])[] = [
   [/\.(json[cl5]?|ndjson)$/i, 'json'],
   [/\.ya?ml$/i, 'yaml'],
   [/\.[ct]sv$/i, 'csv'],
@@ -25,17 +25,17 @@ const flowStyle = /^[\s[{]*[\p{L}\p{N}_/.'-][^\n"]*:/u;
 const blockStyle = /^-|:(\s|$)/;
 
 /** The format that the first lines have by themselves; undefined if they have no known one. */
-function formatOf(lines: readonly Line[]): FileFormat | undefined {
+function detectFormatFromLines(lines: readonly InputLine[]): KeyValueFileFormat | undefined {
   const [first] = lines;
   const text = first?.text.trimStart() ?? '';
-  if (/^\[[^\]{"]+\]\s*$/.test(text) && isEnvironmentLine(lines[1]?.text ?? '')) return 'env';
+  if (/^\[[^\]{"]+\]\s*$/.test(text) && isDotenvLine(lines[1]?.text ?? '')) return 'env';
   if (/^\/\*(\s|\*|$)/.test(text)) return 'json';
   if (/^[[{]/.test(text)) {
     const start = lines.map((line) => line.text.slice(0, 1000).replace(/(^|\s)(\/\/|\/\*|#).*/, '')).join('\n');
     return flowStyle.test(start) ? 'yaml' : 'json';
   }
-  if (first !== undefined && hasTitles(first)) return 'csv';
-  if (isEnvironmentLine(text)) return 'env';
+  if (first !== undefined && isCsvHeaderLine(first)) return 'csv';
+  if (isDotenvLine(text)) return 'env';
   return blockStyle.test(text) ? 'yaml' : undefined;
 }
 
@@ -44,7 +44,7 @@ function formatOf(lines: readonly Line[]): FileFormat | undefined {
  * format and belongs to another one, as after `export > keys.csv`.
  * @param lines  the first lines that are neither empty nor comments; at least one
  */
-export function detectFormat(name: string, lines: readonly Line[]): FileFormat {
+export function detectKeyValueFileFormat(name: string, lines: readonly InputLine[]): KeyValueFileFormat {
   const named = byName.find(([pattern]) => pattern.test(basename(name)))?.[1];
   const text = lines[0]?.text.trim() ?? '';
   switch (named) {
@@ -53,11 +53,11 @@ export function detectFormat(name: string, lines: readonly Line[]): FileFormat {
     case 'csv':
       return /^\{\s*("|$)/.test(text) ? 'json' : named;
     case 'env':
-      return formatOf(lines) ?? named;
+      return detectFormatFromLines(lines) ?? named;
     case 'yaml':
-      return /^[[{]/.test(text) || blockStyle.test(text) ? named : (formatOf(lines) ?? named);
+      return /^[[{]/.test(text) || blockStyle.test(text) ? named : (detectFormatFromLines(lines) ?? named);
     case undefined:
       // `/env=prod/port: 80` is a map, and `MESSAGE=Error: none` a variable.
-      return /^[\w.-]*\/[^\s"',;]*:(\s|$)/.test(text) ? 'yaml' : (formatOf(lines) ?? 'yaml');
+      return /^[\w.-]*\/[^\s"',;]*:(\s|$)/.test(text) ? 'yaml' : (detectFormatFromLines(lines) ?? 'yaml');
   }
 }

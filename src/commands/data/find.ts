@@ -1,26 +1,26 @@
-import { utf8 } from '../../base/bytes.ts';
-import { globPrefix, matchesGlob, parseGlob } from '../../base/glob.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/glob.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
-import { rangeParts } from '../kv/range-parts.ts';
-import { badArgs } from '../process/exit.ts';
-import { Collected } from '../process/output.ts';
-import { fromBytes, toBytes } from '../text/quote.ts';
+import { readRangeInParts } from '../kv/range-parts.ts';
+import { badArgsError } from '../process/exit.ts';
+import { BufferedStdout } from '../process/output.ts';
+import { bytesToArgument, argumentToBytes } from '../text/quote.ts';
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 1024, mi: 1024 ** 2 };
 
 /** Parses sizes such as `100k`, `1.5M` or `64Ki` to bytes. @throws CommandError */
-export function bytesFlag(name: string, text: string): number {
+export function parseByteSizeFlag(name: string, text: string): number {
   const [, number = '', unit = ''] = /^(\d+(?:\.\d+)?)(|k|m|ki|mi)b?$/i.exec(text) ?? [];
   const factor = units[unit.toLowerCase()];
-  if (number === '' || factor === undefined) throw badArgs(`bad size for --${name}: ${JSON.stringify(text)}; write 100k or 1.5M`);
+  if (number === '' || factor === undefined) throw badArgsError(`bad size for --${name}: ${JSON.stringify(text)}; write 100k or 1.5M`);
   return Number(number) * factor;
 }
 
 /** The part after the last slash; a slash at the end is ignored. */
 const lastPart = (name: string): string => name.replace(/\/$/, '').replace(/^.*\//s, '');
 
-export const find: CommandSpec = {
+export const findKeysCommand: CommandSpec = {
   name: 'find',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -43,16 +43,16 @@ export const find: CommandSpec = {
   ],
   complete: ['keys'],
   async run(inv) {
-    if (inv.args.length > 1) throw badArgs('find command accepts at most one prefix');
+    if (inv.args.length > 1) throw badArgsError('find command accepts at most one prefix');
     const { flags } = inv;
     const pattern = flags.given('name') ? flags.string('name') : undefined;
     const tokens = pattern === undefined ? undefined : parseGlob(pattern);
-    const text = flags.given('value') ? Buffer.from(toBytes(flags.string('value'))) : undefined;
-    const larger = flags.given('larger') ? bytesFlag('larger', flags.string('larger')) : -1;
-    const prefix = toBytes(inv.args[0] ?? '');
+    const text = flags.given('value') ? Buffer.from(argumentToBytes(flags.string('value'))) : undefined;
+    const larger = flags.given('larger') ? parseByteSizeFlag('larger', flags.string('larger')) : -1;
+    const prefix = argumentToBytes(inv.args[0] ?? '');
     // As in find(1), a pattern without slashes is compared with the last part of the name.
     const isForPart = pattern !== undefined && !pattern.includes('/');
-    const start = pattern === undefined || isForPart ? prefix : utf8(globPrefix(pattern));
+    const start = pattern === undefined || isForPart ? prefix : utf8Bytes(globLiteralPrefix(pattern));
     const isCalledSo = (name: string): boolean =>
       tokens === undefined || matchesGlob(tokens, name) || (isForPart && matchesGlob(tokens, lastPart(name)));
     // Use the more specific prefix to limit the search.
@@ -61,10 +61,10 @@ export const find: CommandSpec = {
     );
     const keysOnly = text === undefined && larger < 0;
     const client = await inv.client();
-    const out = new Collected();
-    for await (const { kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, keysOnly }))
+    const out = new BufferedStdout();
+    for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, keysOnly }))
       for (const { key, value } of kvs) {
-        if (!isCalledSo(fromBytes(key))) continue;
+        if (!isCalledSo(bytesToArgument(key))) continue;
         if (value.length <= larger) continue;
         if (text !== undefined && Buffer.from(value.buffer, value.byteOffset, value.length).indexOf(text) < 0) continue;
         out.bytes(key);

@@ -2,28 +2,28 @@ import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
 import type { KeptLease } from '../../client/lease.ts';
-import { type PairChange, unchangedSince } from '../../client/pair-change.ts';
-import { LookUps } from '../../client/portions.ts';
-import { asked, guardFlags, questionDue } from '../cli/confirm.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { Collected, stdout } from '../process/output.ts';
-import { progress, type Progress } from '../cli/progress.ts';
+import { type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
+import { BatchedKeyReader } from '../../client/portions.ts';
+import { promptYesNo, confirmationFlags, requiredConfirmationPrompt } from '../cli/confirm.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { BufferedStdout, writeStdout } from '../process/output.ts';
+import { startProgressIndicator, type ProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { printable, toBytes } from '../text/quote.ts';
-import { counted } from '../cli/words.ts';
-import { openEntries, type EntryFile } from './entries.ts';
-import { GuardedWrites } from './guarded-writes.ts';
-import { Conflicts } from './pair-changes.ts';
-import { Plan } from './plan.ts';
-import type { Entry } from './records.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { openKeyValueFile, type KeyValueFile } from './entries.ts';
+import { RevisionGuardedWriter } from './guarded-writes.ts';
+import { ConflictingKeys } from './pair-changes.ts';
+import { KeyChangePlan } from './plan.ts';
+import type { FileKeyValue } from './records.ts';
 
 /** Keys that are read at a time while the changes are planned. */
-const lookedUpAtOnce = 100;
+const lookupBatchKeys = 100;
 /**
  * Maximum number of bytes of the pairs that are planned at a time, unless a single one is larger.
  */
-const lookedUpBytes = 768 * 1024;
+const lookupBatchBytes = 768 * 1024;
 
 /**
  * Maximum number of keys of an unsorted file that are remembered to find duplicates; well below the
@@ -31,9 +31,9 @@ const lookedUpBytes = 768 * 1024;
  */
 const rememberedKeys = 10_000_000;
 
-type Fate = 'create' | 'change' | 'unchanged' | 'in the way';
+type ImportAction = 'create' | 'change' | 'unchanged' | 'in the way';
 
-interface Settings {
+interface ImportSettings {
   readonly overwrite: boolean;
   readonly skipExisting: boolean;
   readonly leases: 'new' | 'none' | 'skip';
@@ -41,12 +41,12 @@ interface Settings {
   readonly rename: (key: Uint8Array) => Uint8Array;
 }
 
-async function* batches(file: EntryFile, meter: Progress): AsyncGenerator<Entry[], void> {
-  let batch: Entry[] = [];
+async function* batches(file: KeyValueFile, meter: ProgressIndicator): AsyncGenerator<FileKeyValue[], void> {
+  let batch: FileKeyValue[] = [];
   let bytes = 0;
   for await (const { entry, at } of file.read()) {
     const size = entry.key.length + entry.value.length;
-    if (batch.length > 0 && (batch.length === lookedUpAtOnce || bytes + size > lookedUpBytes)) {
+    if (batch.length > 0 && (batch.length === lookupBatchKeys || bytes + size > lookupBatchBytes)) {
       yield batch;
       batch = [];
       bytes = 0;
@@ -60,28 +60,28 @@ async function* batches(file: EntryFile, meter: Progress): AsyncGenerator<Entry[
 
 /** The planned changes of an import. */
 class ImportPlan {
-  readonly #settings: Settings;
-  readonly #lookUps: LookUps;
-  readonly plan = new Plan();
-  readonly inTheWay = new Conflicts();
-  readonly #counts: Record<Fate, number> = { create: 0, change: 0, unchanged: 0, 'in the way': 0 };
-  #leftOut = 0;
+  readonly #settings: ImportSettings;
+  readonly #lookUps: BatchedKeyReader;
+  readonly plan = new KeyChangePlan();
+  readonly inTheWay = new ConflictingKeys();
+  readonly #counts: Record<ImportAction, number> = { create: 0, change: 0, unchanged: 0, 'in the way': 0 };
+  #skipped = 0;
   /** The leases in the file, with their TTL in seconds. */
   readonly leases = new Map<bigint, number>();
 
-  constructor(inv: Invocation, settings: Settings) {
+  constructor(inv: CommandInvocation, settings: ImportSettings) {
     this.#settings = settings;
-    this.#lookUps = new LookUps(inv);
+    this.#lookUps = new BatchedKeyReader(inv);
   }
 
   /** Plans some pairs, and reports the result for each to `see`. */
-  async add(batch: readonly Entry[], see: (fate: Fate, key: Uint8Array) => void): Promise<void> {
+  async add(batch: readonly FileKeyValue[], see: (fate: ImportAction, key: Uint8Array) => void): Promise<void> {
     const { rename, leases } = this.#settings;
     const wanted = batch.filter((e) => leases !== 'skip' || e.lease === 0n).map((entry) => ({ entry, key: rename(entry.key) }));
-    this.#leftOut += batch.length - wanted.length;
+    this.#skipped += batch.length - wanted.length;
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
-      const fate = this.#fateOf(entry, found[i]);
+      const fate = this.#chooseAction(entry, found[i]);
       this.#counts[fate]++;
       see(fate, key);
       if (fate === 'in the way') this.inTheWay.add(key);
@@ -89,7 +89,7 @@ class ImportPlan {
     }
   }
 
-  #fateOf(entry: Entry, now: KeyValue | undefined): Fate {
+  #chooseAction(entry: FileKeyValue, now: KeyValue | undefined): ImportAction {
     if (now === undefined) return 'create';
     const { overwrite } = this.#settings;
     // A key with a lease would be deleted some day, although it has none in the file.
@@ -98,18 +98,18 @@ class ImportPlan {
     return overwrite ? 'change' : 'in the way';
   }
 
-  #plan(fate: 'create' | 'change', key: Uint8Array, { value, lease: named, ttlSeconds }: Entry, modRevision: number): void {
+  #plan(fate: 'create' | 'change', key: Uint8Array, { value, lease: named, ttlSeconds }: FileKeyValue, modRevision: number): void {
     const lease = this.#settings.leases === 'new' ? named : 0n;
     if (lease !== 0n && ttlSeconds === undefined)
       throw new CommandError(
         ExitCode.InvalidInput,
-        `${printable(key)} had a lease, and the file does not say for how long: --leases=none writes such keys without one, --leases=skip leaves them out`,
+        `${quoteIfUnprintable(key)} had a lease, and the file does not say for how long: --leases=none writes such keys without one, --leases=skip leaves them out`,
       );
     if (lease !== 0n && !this.leases.has(lease)) this.leases.set(lease, ttlSeconds ?? 0);
     this.plan.add({
       sign: fate === 'create' ? '+' : '~',
       key,
-      compare: [unchangedSince(key, modRevision)],
+      compare: [modRevisionGuard(key, modRevision)],
       operations: [{ requestPut: { key, value, lease } }],
       bytes: key.length + value.length,
     });
@@ -117,7 +117,7 @@ class ImportPlan {
 
   get text(): string {
     const { create, change, unchanged, 'in the way': way } = this.#counts;
-    const out = this.#leftOut === 0 ? '' : `, ${this.#leftOut} with a lease left out`;
+    const out = this.#skipped === 0 ? '' : `, ${this.#skipped} with a lease left out`;
     return `plan as of revision ${this.#lookUps.revision}: create ${create}, change ${change}, unchanged ${unchanged}, in the way ${way}${out}`;
   }
 }
@@ -126,12 +126,12 @@ class ImportPlan {
  * Grants a new lease for each lease in the file, with the same TTL. Renews them until the import is
  * complete, since it may take longer.
  */
-class NewLeases {
-  readonly #inv: Invocation;
+class LeaseRemapper {
+  readonly #inv: CommandInvocation;
   readonly #seconds: ReadonlyMap<bigint, number>;
   readonly #kept = new Map<bigint, KeptLease>();
 
-  constructor(inv: Invocation, seconds: ReadonlyMap<bigint, number>) {
+  constructor(inv: CommandInvocation, seconds: ReadonlyMap<bigint, number>) {
     this.#inv = inv;
     this.#seconds = seconds;
   }
@@ -147,8 +147,8 @@ class NewLeases {
   }
 
   /** The changes with the file's leases replaced by the new ones. */
-  async under(changes: readonly PairChange[]): Promise<PairChange[]> {
-    const out: PairChange[] = [];
+  async remapLeases(changes: readonly PlannedChange[]): Promise<PlannedChange[]> {
+    const out: PlannedChange[] = [];
     for (const change of changes) {
       const put = change.operations[0]?.requestPut;
       const lease = put?.lease ?? 0n;
@@ -171,45 +171,45 @@ class NewLeases {
  * Refuses a file that contains a key twice, since one of the values would be lost.
  * @throws CommandError
  */
-async function refuseTwice(file: EntryFile): Promise<void> {
+async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
   const seen = new Map<string, number>();
   for await (const { entry, line } of file.read()) {
     const key = asBuffer(entry.key).toString('latin1');
     const before = seen.get(key);
     if (before !== undefined)
-      throw new CommandError(ExitCode.InvalidInput, `${file.name}:${line}: key ${printable(entry.key)} stands in line ${before} already`);
+      throw new CommandError(ExitCode.InvalidInput, `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} stands in line ${before} already`);
     if (seen.size === rememberedKeys)
       throw new CommandError(ExitCode.InvalidInput, `${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`);
     seen.set(key, line);
   }
 }
 
-function settingsOf(inv: Invocation, prefix: Uint8Array | undefined): Settings {
+function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefined): ImportSettings {
   const leases = inv.flags.string('leases');
   if (leases !== 'new' && leases !== 'none' && leases !== 'skip')
     throw new CommandError(ExitCode.BadFeature, `unknown treatment of leases ${leases}: new, none or skip`);
   const overwrite = inv.flags.bool('overwrite');
   const skipExisting = inv.flags.bool('skip-existing');
-  if (overwrite && skipExisting) throw badArgs('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
+  if (overwrite && skipExisting) throw badArgsError('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
   let rename = (key: Uint8Array): Uint8Array => key;
   if (inv.flags.given('to')) {
-    if (prefix === undefined) throw badArgs('--to needs a file that says which prefix was exported');
-    const to = toBytes(inv.flags.string('to'));
+    if (prefix === undefined) throw badArgsError('--to needs a file that says which prefix was exported');
+    const to = argumentToBytes(inv.flags.string('to'));
     rename = (key) => {
       if (!hasPrefix(key, prefix))
-        throw new CommandError(ExitCode.InvalidInput, `key ${printable(key)} does not begin with the exported prefix`);
+        throw new CommandError(ExitCode.InvalidInput, `key ${quoteIfUnprintable(key)} does not begin with the exported prefix`);
       return Buffer.concat([to, key.subarray(prefix.length)]);
     };
   }
   return { overwrite, skipExisting, leases, rename };
 }
 
-const signs: Readonly<Record<Fate, string>> = { create: '+', change: '~', unchanged: '=', 'in the way': '!' };
+const signs: Readonly<Record<ImportAction, string>> = { create: '+', change: '~', unchanged: '=', 'in the way': '!' };
 
-async function makePlan(inv: Invocation, settings: Settings, file: EntryFile): Promise<ImportPlan> {
+async function makePlan(inv: CommandInvocation, settings: ImportSettings, file: KeyValueFile): Promise<ImportPlan> {
   const job = new ImportPlan(inv, settings);
-  const meter = await progress(inv, 'plan');
-  const out = inv.flags.bool('dry-run') ? new Collected() : undefined;
+  const meter = await startProgressIndicator(inv, 'plan');
+  const out = inv.flags.bool('dry-run') ? new BufferedStdout() : undefined;
   // Exports are sorted, so that duplicates are adjacent.
   let last: Uint8Array = new Uint8Array(0);
   let ordered = true;
@@ -220,10 +220,10 @@ async function makePlan(inv: Invocation, settings: Settings, file: EntryFile): P
         last = key;
       }
       await job.add(batch, (fate, key) => {
-        if (fate !== 'unchanged') out?.text(`${signs[fate]} ${printable(key)}\n`);
+        if (fate !== 'unchanged') out?.text(`${signs[fate]} ${quoteIfUnprintable(key)}\n`);
       });
     }
-    if (!ordered) await refuseTwice(file);
+    if (!ordered) await refuseDuplicateKeys(file);
   } finally {
     meter.end();
   }
@@ -231,27 +231,27 @@ async function makePlan(inv: Invocation, settings: Settings, file: EntryFile): P
   return job;
 }
 
-async function write(inv: Invocation, { plan, leases }: ImportPlan): Promise<void> {
-  const meter = await progress(inv, 'import');
-  const writes = new GuardedWrites(inv);
-  const newLeases = new NewLeases(inv, leases);
+async function write(inv: CommandInvocation, { plan, leases }: ImportPlan): Promise<void> {
+  const meter = await startProgressIndicator(inv, 'import');
+  const writes = new RevisionGuardedWriter(inv);
+  const newLeases = new LeaseRemapper(inv, leases);
   let bytes = 0;
   try {
     for (const batch of plan.batches()) {
-      await writes.write(await newLeases.under(batch));
+      await writes.write(await newLeases.remapLeases(batch));
       for (const change of batch) bytes += change.bytes;
       meter.update(bytes, plan.bytes);
     }
   } finally {
     newLeases.end();
     meter.end();
-    const under = newLeases.size === 0 ? '' : `, under ${counted(newLeases.size, 'new lease')}`;
-    stdout(`created ${writes.done['+'] ?? 0}, changed ${writes.done['~'] ?? 0}${under}\n`);
+    const under = newLeases.size === 0 ? '' : `, under ${pluralizeCount(newLeases.size, 'new lease')}`;
+    writeStdout(`created ${writes.done['+'] ?? 0}, changed ${writes.done['~'] ?? 0}${under}\n`);
   }
-  writes.tellLost('since the plan', 'import');
+  writes.reportSkippedKeys('since the plan', 'import');
 }
 
-export const importKeys: CommandSpec = {
+export const importCommand: CommandSpec = {
   name: 'import',
   args: '[file]',
   group: 'Key-value commands',
@@ -269,7 +269,7 @@ export const importKeys: CommandSpec = {
     { command: 'import config.jsonl --to=copy/ --overwrite', about: 'under another prefix than it was exported from' },
   ],
   flags: [
-    ...guardFlags,
+    ...confirmationFlags,
     {
       name: 'leases',
       type: 'string',
@@ -284,25 +284,25 @@ export const importKeys: CommandSpec = {
   ],
   complete: ['files'],
   async run(inv) {
-    if (inv.args.length > 1) throw badArgs('import command accepts at most one file');
-    const file = await openEntries(inv.args[0] ?? '-');
+    if (inv.args.length > 1) throw badArgsError('import command accepts at most one file');
+    const file = await openKeyValueFile(inv.args[0] ?? '-');
     try {
-      const settings = settingsOf(inv, file.prefix);
+      const settings = parseImportSettings(inv, file.prefix);
       await inv.client();
       const job = await makePlan(inv, settings, file);
       try {
-        stdout(`${job.text}\n`);
+        writeStdout(`${job.text}\n`);
         if (inv.flags.bool('dry-run')) return;
         const blocked = job.inTheWay.count;
         if (blocked > 0 && !settings.skipExisting) {
           job.inTheWay.list();
           throw new CommandError(
             ExitCode.Error,
-            `${counted(blocked, 'key')} in the way with another value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,
+            `${pluralizeCount(blocked, 'key')} in the way with another value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,
           );
         }
-        const question = await questionDue(inv);
-        if (question === undefined || (await asked(question))) await write(inv, job);
+        const question = await requiredConfirmationPrompt(inv);
+        if (question === undefined || (await promptYesNo(question))) await write(inv, job);
         return;
       } finally {
         job.plan.close();

@@ -4,8 +4,8 @@
  * commas are allowed: they have only one possible meaning.
  */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { excerpt, invalidInput } from './input-text.ts';
-import { depthMax, Fields, type Tree } from './tree.ts';
+import { quoteExcerpt, invalidInputError } from './input-text.ts';
+import { documentDepthMax, DocumentMap, type DocumentTree } from './tree.ts';
 
 /** Maximum number of values in one text, since all are in memory; below the limit of a Map. */
 const valuesMax = 16_000_000;
@@ -19,8 +19,8 @@ const escape = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 /** The text breaks JSON's grammar, as opposed to a limit or a rule about its content. */
 export class JsonSyntaxError extends CommandError {}
 
-export interface JsonValue {
-  readonly tree: Tree;
+export interface JsonTreeWithLine {
+  readonly tree: DocumentTree;
   /** The line in which the value begins. */
   readonly line: number;
 }
@@ -40,8 +40,8 @@ class JsonReader {
     this.#nextLine = text.indexOf('\n');
   }
 
-  all(): JsonValue[] {
-    const values: JsonValue[] = [];
+  all(): JsonTreeWithLine[] {
+    const values: JsonTreeWithLine[] = [];
     while (this.#peek() !== '') values.push({ line: this.#line, tree: this.#tree(0) });
     return values;
   }
@@ -55,7 +55,7 @@ class JsonReader {
     if (next === '') return this.#invalid(`the text ends where ${expected} is expected`);
     if (/['“”„‘’«»]/.test(next)) return this.#invalid(`${next} is not a JSON quote: use straight double quotes (")`);
     const [found = ''] = this.#text.slice(this.#at, this.#at + 100).split(/[\r\n]/);
-    return this.#invalid(`expected ${expected}, found ${excerpt(found)}`);
+    return this.#invalid(`expected ${expected}, found ${quoteExcerpt(found)}`);
   }
 
   /** The length of the match at the current position; 0 without one. */
@@ -98,14 +98,14 @@ class JsonReader {
     }
   }
 
-  #tree(depth: number): Tree {
-    if (depth > depthMax) throw invalidInput(`${this.#file}:${this.#line}: the JSON nests too deep`);
-    if (++this.#values > valuesMax) throw invalidInput(`${this.#file}:${this.#line}: more than ${valuesMax} values: use JSON lines`);
+  #tree(depth: number): DocumentTree {
+    if (depth > documentDepthMax) throw invalidInputError(`${this.#file}:${this.#line}: the JSON nests too deep`);
+    if (++this.#values > valuesMax) throw invalidInputError(`${this.#file}:${this.#line}: more than ${valuesMax} values: use JSON lines`);
     switch (this.#peek()) {
       case '"':
         return this.#string();
       case '[': {
-        const list: Tree[] = [];
+        const list: DocumentTree[] = [];
         this.#each(']', () => list.push(this.#tree(depth + 1)));
         return list;
       }
@@ -122,8 +122,8 @@ class JsonReader {
     }
   }
 
-  #object(depth: number): Fields {
-    const fields = new Fields(this.#line);
+  #object(depth: number): DocumentMap {
+    const fields = new DocumentMap(this.#line);
     this.#each('}', () => {
       if (this.#peek() !== '"') throw this.#unexpected('a name in double quotes, or }');
       const line = this.#line;
@@ -153,6 +153,6 @@ class JsonReader {
  * @param line  the line number at which the text begins.
  * @throws CommandError
  */
-export function jsonValues(text: string, file: string, line = 1): JsonValue[] {
+export function parseJsonTrees(text: string, file: string, line = 1): JsonTreeWithLine[] {
   return new JsonReader(text, file, line).all();
 }

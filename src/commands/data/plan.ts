@@ -4,35 +4,35 @@
  */
 import { closeSync, readSync, writeSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
-import { PairBatches } from '../../client/pair-batches.ts';
-import type { PairChange } from '../../client/pair-change.ts';
+import { TxnChangeBatcher } from '../../client/pair-batches.ts';
+import type { PlannedChange } from '../../client/pair-change.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { unnamedFile } from '../process/unnamed-file.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { openAnonymousTempFile } from '../process/unnamed-file.ts';
 
 /** Maximum number of bytes of a plan in memory; the rest goes to a temporary file. */
-const heldBytesMax = 64 * 1024 * 1024;
+const inMemoryBytesMax = 64 * 1024 * 1024;
 /** Memory that a change takes in addition to its key and value, bytes. */
 const changeBytes = 1024;
 
-export class Plan {
-  readonly counts: Partial<Record<PairChange['sign'], number>> = {};
+export class KeyChangePlan {
+  readonly counts: Partial<Record<PlannedChange['sign'], number>> = {};
   bytes = 0;
   #heldBytes = 0;
-  readonly #held: (readonly PairChange[])[] = [];
-  readonly #batches = new PairBatches();
+  readonly #held: (readonly PlannedChange[])[] = [];
+  readonly #batches = new TxnChangeBatcher();
   #fd: number | undefined;
   readonly #openFile: () => number;
 
   /** @param openFile  opens a temporary file */
-  constructor(openFile: () => number = unnamedFile) {
+  constructor(openFile: () => number = openAnonymousTempFile) {
     this.#openFile = openFile;
   }
 
   /** @throws CommandError when there is no room for a temporary file */
-  add(change: PairChange): void {
+  add(change: PlannedChange): void {
     const full = this.#batches.add(change);
-    if (full !== undefined && this.#heldBytes <= heldBytesMax) this.#held.push(full);
+    if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(full);
     else if (full !== undefined) this.#write(serialize(full));
     this.counts[change.sign] = (this.counts[change.sign] ?? 0) + 1;
     this.bytes += change.bytes;
@@ -47,14 +47,14 @@ export class Plan {
       this.#fd ??= this.#openFile();
       for (const bytes of [length, body]) for (let at = 0; at < bytes.length;) at += writeSync(this.#fd, bytes, at);
     } catch (error) {
-      throw new CommandError(ExitCode.IO, `nothing was written: no room for the plan: ${ioText(error)}`);
+      throw new CommandError(ExitCode.IO, `nothing was written: no room for the plan: ${formatIoError(error)}`);
     }
   }
 
   /** The changes in order, in batches for one transaction each. */
-  *batches(): Generator<readonly PairChange[], void> {
+  *batches(): Generator<readonly PlannedChange[], void> {
     yield* this.#held;
-    if (this.#fd !== undefined) yield* batchesOf(this.#fd);
+    if (this.#fd !== undefined) yield* readBatches(this.#fd);
     if (this.#batches.rest.length > 0) yield this.#batches.rest;
   }
 
@@ -64,7 +64,7 @@ export class Plan {
   }
 }
 
-function* batchesOf(fd: number): Generator<readonly PairChange[], void> {
+function* readBatches(fd: number): Generator<readonly PlannedChange[], void> {
   let at = 0;
   const read = (length: number): Buffer => {
     const bytes = Buffer.alloc(length);
@@ -73,5 +73,5 @@ function* batchesOf(fd: number): Generator<readonly PairChange[], void> {
     at += n;
     return bytes.subarray(0, n);
   };
-  for (let head = read(4); head.length === 4; head = read(4)) yield deserialize(read(head.readUInt32LE())) as PairChange[];
+  for (let head = read(4); head.length === 4; head = read(4)) yield deserialize(read(head.readUInt32LE())) as PlannedChange[];
 }

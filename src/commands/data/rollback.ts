@@ -1,48 +1,48 @@
 import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { keyHistory } from '../../client/key-history.ts';
+import { readKeyHistory } from '../../client/key-history.ts';
 import { isLockKey } from '../../client/lock-key.ts';
-import { type PairChange, unchangedSince } from '../../client/pair-change.ts';
-import { reasonIn } from '../../client/portions.ts';
-import { guardFlags } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
+import { findEtcdErrorName } from '../../client/portions.ts';
+import { confirmationFlags } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counted } from '../cli/words.ts';
-import { revisionOf } from '../kv/past.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
-import { toBytes } from '../text/quote.ts';
-import { differences, type Side } from './diff.ts';
-import { writeSeen } from './guarded-writes.ts';
-import { carryOut } from './pair-changes.ts';
+import { pluralizeCount } from '../cli/words.ts';
+import { resolveRevisionOrTime } from '../kv/past.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import { diffKeyRanges, type DiffSide } from './diff.ts';
+import { putIfUnmodified } from './guarded-writes.ts';
+import { confirmAndApplyPlan } from './pair-changes.ts';
 
 /**
  * What keeps a key from its old lease: it has ended, or it has keys that the user may not read.
  * Members refuse to attach a key to a lease whose other keys the user may not write.
  */
-type Hindrance = 'ended' | 'foreign' | undefined;
+type LeaseBlocker = 'ended' | 'foreign' | undefined;
 
 /** Finds out which leases can be used again; asks for each one once. */
-class Leases {
-  readonly #inv: Invocation;
-  readonly #known = new Map<bigint, Hindrance>();
+class LeaseReuseChecker {
+  readonly #inv: CommandInvocation;
+  readonly #known = new Map<bigint, LeaseBlocker>();
 
-  constructor(inv: Invocation) {
+  constructor(inv: CommandInvocation) {
     this.#inv = inv;
   }
 
-  async hindrance(id: bigint): Promise<Hindrance> {
+  async findBlocker(id: bigint): Promise<LeaseBlocker> {
     if (id === 0n) return undefined;
-    if (!this.#known.has(id)) this.#known.set(id, await this.#ask(id));
+    if (!this.#known.has(id)) this.#known.set(id, await this.#queryLease(id));
     return this.#known.get(id);
   }
 
-  async #ask(id: bigint): Promise<Hindrance> {
+  async #queryLease(id: bigint): Promise<LeaseBlocker> {
     try {
       return (await this.#inv.call(Lease.leaseTimeToLive, { ID: id, keys: true })).TTL > 0 ? undefined : 'ended';
     } catch (error) {
-      if (reasonIn(error) === 'permissionDenied') return 'foreign';
+      if (findEtcdErrorName(error) === 'permissionDenied') return 'foreign';
       throw error;
     }
   }
@@ -57,7 +57,7 @@ const notes = {
   leased: 'to delete with a live lease: a running program may depend on them',
 } as const;
 
-interface Step {
+interface RollbackStep {
   /** Undefined leaves the key alone. */
   readonly write?: 'put' | 'put-value' | 'delete' | undefined;
   readonly note?: keyof typeof notes | undefined;
@@ -67,7 +67,7 @@ interface Step {
  * Decides what becomes of one key that differs in its value or its lease.
  * @param hindrance  what prevents using the lease of `then`
  */
-function stepBack(now: KeyValue | undefined, then: KeyValue | undefined, hindrance: Hindrance): Step {
+function planKeyRollback(now: KeyValue | undefined, then: KeyValue | undefined, hindrance: LeaseBlocker): RollbackStep {
   if (now !== undefined && isLockKey(now)) return { note: 'lock' };
   if (then === undefined) return { write: 'delete', note: now?.lease === 0n ? undefined : 'leased' };
   // Without its lease, the key of a program that has exited would stay forever.
@@ -79,30 +79,30 @@ function stepBack(now: KeyValue | undefined, then: KeyValue | undefined, hindran
   return { write: equalBytes(now.value, then.value) ? undefined : 'put-value', note: now.lease === 0n ? undefined : 'keepsLease' };
 }
 
-async function* changesBack(inv: Invocation, present: Side, past: Side): AsyncGenerator<PairChange, void> {
-  const leases = new Leases(inv);
+async function* planRollback(inv: CommandInvocation, present: DiffSide, past: DiffSide): AsyncGenerator<PlannedChange, void> {
+  const leases = new LeaseReuseChecker(inv);
   const counts = new Map<keyof typeof notes, number>();
-  for await (const d of differences(inv, present, past, { same: true })) {
+  for await (const d of diffKeyRanges(inv, present, past, { same: true })) {
     if (d === undefined || (d.change === 'same' && d.old?.lease === d.new?.lease)) continue;
     const { old: now, new: then } = d;
     const key = (now ?? then)?.key ?? d.key;
-    const hindrance = then === undefined || then.lease === now?.lease ? undefined : await leases.hindrance(then.lease);
-    const { write, note } = stepBack(now, then, hindrance);
+    const hindrance = then === undefined || then.lease === now?.lease ? undefined : await leases.findBlocker(then.lease);
+    const { write, note } = planKeyRollback(now, then, hindrance);
     if (note !== undefined) counts.set(note, (counts.get(note) ?? 0) + 1);
     if (write === undefined) continue;
     const put = { key, value: then?.value, ...(write === 'put' ? { lease: then?.lease } : { ignoreLease: true }) };
     yield {
       sign: write === 'delete' ? '-' : now === undefined ? '+' : '~',
       key,
-      compare: [unchangedSince(key, now?.modRevision ?? 0)],
+      compare: [modRevisionGuard(key, now?.modRevision ?? 0)],
       operations: [write === 'delete' ? { requestDeleteRange: { key } } : { requestPut: put }],
       bytes: key.length + (then?.value.length ?? 0),
     };
   }
-  for (const [note, count] of counts) stderr(`${counted(count, 'key')} ${notes[note]}\n`);
+  for (const [note, count] of counts) writeStderr(`${pluralizeCount(count, 'key')} ${notes[note]}\n`);
 }
 
-export const rollback: CommandSpec = {
+export const rollbackCommand: CommandSpec = {
   name: 'rollback',
   args: '<prefix>',
   group: 'Key-value commands',
@@ -117,21 +117,21 @@ export const rollback: CommandSpec = {
     { command: 'rollback config/ --to=10m', about: 'as it was ten minutes ago' },
   ],
   flags: [
-    ...guardFlags,
+    ...confirmationFlags,
     { name: 'to', type: 'string', value: 'REV|TIME', usage: 'the revision to go back to, or a time such as 10m or 14:30' },
   ],
   required: ['to'],
   complete: ['keys'],
   async run(inv) {
     const prefix = inv.onlyArg('rollback command needs one prefix; "" stands for all keys');
-    const revision = await revisionOf(inv, inv.flags.string('to'));
+    const revision = await resolveRevisionOrTime(inv, inv.flags.string('to'));
     const client = await inv.client();
-    const side = (at: number): Side => ({ client, prefix: toBytes(prefix), revision: at });
-    await carryOut(inv, changesBack(inv, side(0), side(revision)), 'large');
+    const side = (at: number): DiffSide => ({ client, prefix: argumentToBytes(prefix), revision: at });
+    await confirmAndApplyPlan(inv, planRollback(inv, side(0), side(revision)), 'large');
   },
 };
 
-export const undelete: CommandSpec = {
+export const undeleteCommand: CommandSpec = {
   name: 'undelete',
   args: '<key>',
   group: 'Key-value commands',
@@ -145,9 +145,9 @@ export const undelete: CommandSpec = {
   complete: ['keys'],
   async run(inv) {
     const [name] = inv.args;
-    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgs('undelete command needs one key');
-    const key = toBytes(name);
-    const last = await keyHistory(await inv.client(), key, { limit: 2, timeoutMs: inv.commandTimeoutMs });
+    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgsError('undelete command needs one key');
+    const key = argumentToBytes(name);
+    const last = await readKeyHistory(await inv.client(), key, { limit: 2, timeoutMs: inv.commandTimeoutMs });
     const newest = last.changes.at(-1);
     if (newest !== undefined && !newest.deleted) throw new CommandError(ExitCode.Error, 'the key is there');
     const before = last.changes.findLast((c) => !c.deleted);
@@ -158,9 +158,9 @@ export const undelete: CommandSpec = {
         'this is the key of a lock or an election, and restoring it would block it; its owner has to acquire it again',
       );
     const { value, lease } = before.kv;
-    const hindrance = await new Leases(inv).hindrance(lease);
-    await writeSeen(inv, { key, value, lease: hindrance === undefined ? lease : 0n }, 0);
+    const hindrance = await new LeaseReuseChecker(inv).findBlocker(lease);
+    await putIfUnmodified(inv, { key, value, lease: hindrance === undefined ? lease : 0n }, 0);
     const why = hindrance === 'ended' ? 'has ended' : 'also has keys that you may not read';
-    if (hindrance !== undefined) stderr(`its lease ${why}: the key now stays until somebody deletes it\n`);
+    if (hindrance !== undefined) writeStderr(`its lease ${why}: the key now stays until somebody deletes it\n`);
   },
 };

@@ -1,39 +1,39 @@
 /** The content of JSON and YAML files: values as they were written, with line numbers. */
-import { excerpt, invalidInput } from './input-text.ts';
+import { quoteExcerpt, invalidInputError } from './input-text.ts';
 
 /**
  * A value: text (also for numbers and booleans, as they were written), `null`, bytes, a list or a
  * map.
  */
-export type Tree = string | null | Uint8Array | readonly Tree[] | Fields;
+export type DocumentTree = string | null | Uint8Array | readonly DocumentTree[] | DocumentMap;
 
 /** Deepest accepted nesting; pairs need three levels. */
-export const depthMax = 100;
+export const documentDepthMax = 100;
 
-export interface Field {
+export interface DocumentField {
   readonly name: string;
-  readonly value: Tree;
+  readonly value: DocumentTree;
   readonly line: number;
 }
 
 /** A map with its names in order, without duplicates. */
-export class Fields {
+export class DocumentMap {
   readonly line: number;
-  readonly #fields = new Map<string, Field>();
+  readonly #fields = new Map<string, DocumentField>();
 
   constructor(line: number) {
     this.line = line;
   }
 
   /** @throws CommandError for a repeated name, since one of the values would be lost */
-  add(field: Field, file: string): void {
+  add(field: DocumentField, file: string): void {
     const before = this.#fields.get(field.name);
-    if (before !== undefined) throw invalidInput(`${file}:${field.line}: key ${excerpt(field.name)} stands in line ${before.line} already`);
+    if (before !== undefined) throw invalidInputError(`${file}:${field.line}: key ${quoteExcerpt(field.name)} stands in line ${before.line} already`);
     this.#fields.set(field.name, field);
   }
 
   /** Undefined where there is none. */
-  get(name: string): Tree | undefined {
+  get(name: string): DocumentTree | undefined {
     return this.#fields.get(name)?.value;
   }
 
@@ -49,10 +49,10 @@ export class Fields {
     return [...this.#fields.keys()];
   }
 
-  get all(): Field[] {
+  get all(): DocumentField[] {
     return [...this.#fields.values()];
   }
 }
 
 /** Whether it is a list. `Array.isArray` does not narrow the type of read-only arrays. */
-export const isList = (tree: Tree | undefined): tree is readonly Tree[] => Array.isArray(tree);
+export const isDocumentList = (tree: DocumentTree | undefined): tree is readonly DocumentTree[] => Array.isArray(tree);

@@ -3,8 +3,8 @@
  * texts here.
  */
 import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments, type Scalar } from 'yaml';
-import { excerpt, invalidInput, textBytesMax } from './input-text.ts';
-import { depthMax, Fields, type Tree } from './tree.ts';
+import { quoteExcerpt, invalidInputError, inputTextBytesMax } from './input-text.ts';
+import { documentDepthMax, DocumentMap, type DocumentTree } from './tree.ts';
 
 /** What a value counts towards the size of a text with its aliases expanded, besides its content. */
 const valueBytes = 64;
@@ -23,7 +23,7 @@ class YamlReader {
   readonly #file: string;
   readonly #line: number;
   /** The values of the anchors so far. Aliases share them, so each costs constant time. */
-  readonly #anchors = new Map<string, { readonly tree: Tree; readonly bytes: number }>();
+  readonly #anchors = new Map<string, { readonly tree: DocumentTree; readonly bytes: number }>();
   /** The size of all values so far, and the part of it that aliases added. */
   #bytes = 0;
   #aliasBytes = 0;
@@ -34,7 +34,7 @@ class YamlReader {
     this.#line = line;
   }
 
-  document(contents: unknown): Tree {
+  document(contents: unknown): DocumentTree {
     this.#anchors.clear();
     return this.#tree(contents, 0, false);
   }
@@ -48,13 +48,13 @@ class YamlReader {
     const { tag } = node as { readonly tag?: string };
     if (tag === undefined || plainTags.test(tag)) return;
     const short = tag.replace('tag:yaml.org,2002:', '!!');
-    throw invalidInput(`${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`);
+    throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`);
   }
 
-  #tree(node: unknown, depth: number, inBrackets: boolean): Tree {
+  #tree(node: unknown, depth: number, inBrackets: boolean): DocumentTree {
     if (node === null || node === undefined) return null;
     if (isAlias(node)) return this.#resolved(node);
-    if (depth > depthMax) throw invalidInput(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
+    if (depth > documentDepthMax) throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
     this.#checkTag(node);
     const before = this.#bytes;
     this.#bytes += valueBytes;
@@ -64,7 +64,7 @@ class YamlReader {
     return tree;
   }
 
-  #scalar(node: Scalar, inBrackets: boolean): Tree {
+  #scalar(node: Scalar, inBrackets: boolean): DocumentTree {
     if (inBrackets) this.#checkUnquoted(node, notInBrackets);
     const value = node.value instanceof Uint8Array ? node.value : String(node.value);
     this.#bytes += value.length;
@@ -74,15 +74,15 @@ class YamlReader {
 
   #checkUnquoted(node: Scalar, refused: RegExp): void {
     if (node.type !== 'PLAIN' || !refused.test(node.source ?? '')) return;
-    throw invalidInput(
-      `${this.#file}:${this.#lineOf(node)}: ${excerpt(node.source ?? '')} would be data in YAML: begin a comment with #, and put data in straight quotes`,
+    throw invalidInputError(
+      `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} would be data in YAML: begin a comment with #, and put data in straight quotes`,
     );
   }
 
-  #collection(node: unknown, depth: number): Tree {
+  #collection(node: unknown, depth: number): DocumentTree {
     if (isSeq(node)) return node.items.map((item) => this.#tree(item, depth, node.flow === true));
     if (!isMap(node)) return null;
-    const fields = new Fields(this.#lineOf(node));
+    const fields = new DocumentMap(this.#lineOf(node));
     const inBrackets = node.flow === true;
     for (const { key, value } of node.items) {
       const name = this.#name(key, depth, inBrackets);
@@ -96,20 +96,20 @@ class YamlReader {
     if (isScalar(key)) {
       this.#checkUnquoted(key, notAName);
       if (key.type === 'PLAIN' && key.source?.startsWith('\ufeff') === true)
-        throw invalidInput(`${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`);
+        throw invalidInputError(`${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`);
       return String(key.value);
     }
-    if (typeof tree !== 'string') throw invalidInput(`${this.#file}:${this.#lineOf(key)}: a name must be text`);
+    if (typeof tree !== 'string') throw invalidInputError(`${this.#file}:${this.#lineOf(key)}: a name must be text`);
     return tree;
   }
 
-  #resolved(alias: Alias): Tree {
+  #resolved(alias: Alias): DocumentTree {
     const where = (): string => `${this.#file}:${this.#lineOf(alias)}`;
     const anchor = this.#anchors.get(alias.source);
-    if (anchor === undefined) throw invalidInput(`${where()}: nothing is called &${alias.source}`);
+    if (anchor === undefined) throw invalidInputError(`${where()}: nothing is called &${alias.source}`);
     this.#bytes += anchor.bytes;
     this.#aliasBytes += anchor.bytes;
-    if (this.#aliasBytes > textBytesMax) throw invalidInput(`${where()}: too many aliases: they expand to more than ${textBytesMax} bytes`);
+    if (this.#aliasBytes > inputTextBytesMax) throw invalidInputError(`${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`);
     return anchor.tree;
   }
 }
@@ -119,9 +119,9 @@ class YamlReader {
  * @param line  the line number at which the text begins.
  * @throws CommandError
  */
-export function yamlTrees(text: string, file: string, line = 1): Tree[] {
+export function parseYamlTrees(text: string, file: string, line = 1): DocumentTree[] {
   const lines = new LineCounter();
-  // `Fields` refuses repeated names; the parser would compare each name with all previous ones.
+  // `DocumentMap` refuses repeated names; the parser would compare each name with all previous ones.
   const docs = parseAllDocuments(text, { schema: 'failsafe', lineCounter: lines, uniqueKeys: false, prettyErrors: false });
   const reader = new YamlReader(lines, file, line);
   return [...docs].map((doc) => {
@@ -129,7 +129,7 @@ export function yamlTrees(text: string, file: string, line = 1): Tree[] {
     if (wrong !== undefined) {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
       const [what = ''] = wrong.code === 'RESOURCE_EXHAUSTION' ? ['it nests too deep'] : wrong.message.split('\n');
-      throw invalidInput(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
+      throw invalidInputError(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
     }
     return reader.document(doc.contents);
   });

@@ -2,22 +2,22 @@
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { embeddedText } from '../../host/single-file.ts';
+import { readEmbeddedAsset } from '../../host/single-file.ts';
 
 /** How long a process may take for a graceful shutdown before it is killed, ms. */
 const stopMsMax = 30_000;
 
-export interface Child {
+export interface DevProcess {
   readonly name: string;
   readonly process: ChildProcess;
   /** Resolves with the exit status, or the name of the signal. */
   readonly exited: Promise<number | string>;
 }
 
-export class Children {
+export class DevProcessGroup {
   readonly #dir: string;
   readonly #env: NodeJS.ProcessEnv;
-  readonly #running = new Set<Child>();
+  readonly #running = new Set<DevProcess>();
 
   /** @param dir  where the logs are written */
   constructor(dir: string, env: NodeJS.ProcessEnv) {
@@ -31,8 +31,8 @@ export class Children {
   }
 
   /** Runs this program with the arguments. Its output goes to its log, unless `stdio` is given. */
-  start(name: string, args: readonly string[], stdio?: (log: number) => StdioOptions): Child {
-    const script = embeddedText('cli.cjs') === undefined ? [process.argv[1] ?? ''] : [];
+  start(name: string, args: readonly string[], stdio?: (log: number) => StdioOptions): DevProcess {
+    const script = readEmbeddedAsset('cli.cjs') === undefined ? [process.argv[1] ?? ''] : [];
     const log = openSync(this.logFile(name), 'a');
     try {
       const started = spawn(process.execPath, [...script, ...args], { stdio: stdio?.(log) ?? ['ignore', log, log], env: this.#env });

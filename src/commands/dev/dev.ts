@@ -1,10 +1,10 @@
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs } from '../process/exit.ts';
+import { badArgsError } from '../process/exit.ts';
 
 const membersMax = 9;
 const portMax = 65_535;
 
-export const dev: CommandSpec = {
+export const devCommand: CommandSpec = {
   name: 'dev',
   args: '',
   group: 'Other programs in this one',
@@ -33,13 +33,13 @@ export const dev: CommandSpec = {
     { name: 'ui', type: 'bool', usage: 'also serve the console, and print its address' },
   ],
   async run({ args, flags, program }) {
-    if (args.length > 0) throw badArgs('dev command accepts no arguments');
+    if (args.length > 0) throw badArgsError('dev command accepts no arguments');
     const [members, port] = [flags.int('members'), flags.int('port')];
-    if (members < 1 || members > membersMax) throw badArgs(`--members must be a number from 1 to ${membersMax}`);
-    if (port < 0 || port + 2 * members > portMax) throw badArgs(`--port must be a number from 0 to ${portMax - 2 * members}`);
-    if (port === 0 && flags.given('dir')) throw badArgs('--dir needs a fixed --port, since members store the addresses of their peers');
-    const { runDev } = await import('./run-dev.ts');
-    return runDev({
+    if (members < 1 || members > membersMax) throw badArgsError(`--members must be a number from 1 to ${membersMax}`);
+    if (port < 0 || port + 2 * members > portMax) throw badArgsError(`--port must be a number from 0 to ${portMax - 2 * members}`);
+    if (port === 0 && flags.given('dir')) throw badArgsError('--dir needs a fixed --port, since members store the addresses of their peers');
+    const { runDevCluster } = await import('./run-dev.ts');
+    return runDevCluster({
       members,
       port,
       isPortFixed: flags.given('port') || flags.given('dir'),

@@ -1,7 +1,7 @@
 /** Chooses the ports of a local cluster. */
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
+import { formatIoError } from '../process/io-text.ts';
 
 /** Listens on all ports at once, then frees them. 0 stands for any port. @throws CommandError */
 async function probe(ports: readonly number[]): Promise<number[]> {
@@ -12,7 +12,7 @@ async function probe(ports: readonly number[]): Promise<number[]> {
         const server = createServer();
         servers.push(server);
         server.once('error', (error: NodeJS.ErrnoException) => {
-          const why = error.code === 'EADDRINUSE' ? 'it is in use' : ioText(error);
+          const why = error.code === 'EADDRINUSE' ? 'it is in use' : formatIoError(error);
           reject(new CommandError(ExitCode.Error, `cannot listen on port ${port}: ${why}; choose another --port`));
         });
         server.listen(port, '127.0.0.1', resolve);
@@ -27,7 +27,7 @@ async function probe(ports: readonly number[]): Promise<number[]> {
  * `count` free ports in a row from `first`; any free ones if `first` is 0, or is taken and not fixed.
  * @throws CommandError
  */
-export async function choosePorts(
+export async function chooseFreePorts(
   count: number,
   { first, isFixed }: { readonly first: number; readonly isFixed: boolean },
 ): Promise<number[]> {

@@ -4,19 +4,19 @@ import { get } from 'node:http';
 import { constants, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { counted } from '../cli/words.ts';
+import { pluralizeCount } from '../cli/words.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { ioText } from '../process/io-text.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { programAsTyped } from '../process/program-name.ts';
-import { type Child, Children } from './children.ts';
-import { choosePorts } from './ports.ts';
+import { formatIoError } from '../process/io-text.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { programNameForHints } from '../process/program-name.ts';
+import { type DevProcess, DevProcessGroup } from './children.ts';
+import { chooseFreePorts } from './ports.ts';
 
 /** How long the cluster may take to serve, and the pause between health checks, ms. */
 const readyMsMax = 120_000;
 const checkPauseMs = 50;
 
-export interface DevOptions {
+export interface DevClusterOptions {
   readonly members: number;
   readonly port: number;
   readonly isPortFixed: boolean;
@@ -29,7 +29,7 @@ export interface DevOptions {
 }
 
 interface Service {
-  readonly child: Child;
+  readonly child: DevProcess;
   /** `HOST:PORT` for clients. */
   readonly address: string;
 }
@@ -45,18 +45,18 @@ function isHealthy(address: string): Promise<boolean> {
 }
 
 class DevCluster {
-  readonly #options: DevOptions;
+  readonly #options: DevClusterOptions;
   readonly #dir: string;
-  readonly #children: Children;
+  readonly #children: DevProcessGroup;
   readonly #members: Service[] = [];
   #proxy: Service | undefined;
   #consoleUrl: string | undefined;
   #isStopping = false;
 
-  constructor(options: DevOptions, dir: string) {
+  constructor(options: DevClusterOptions, dir: string) {
     this.#options = options;
     this.#dir = dir;
-    this.#children = new Children(dir, options.env);
+    this.#children = new DevProcessGroup(dir, options.env);
   }
 
   get #endpoints(): string {
@@ -72,7 +72,7 @@ class DevCluster {
     if (importFile !== undefined) await this.#import(importFile);
     if (proxy) await this.#startProxy(addresses.at(-1) ?? '');
     if (ui) await this.#startConsole();
-    stdout(this.#instructions());
+    writeStdout(this.#instructions());
     await Promise.all(this.#members.map(({ child }) => this.#reportExit(child)));
     throw new CommandError(ExitCode.Error, 'all members have exited');
   }
@@ -84,7 +84,7 @@ class DevCluster {
     if (isTemporary) rmSync(this.#dir, { recursive: true, force: true });
   }
 
-  #start(...args: Parameters<Children['start']>): Child {
+  #start(...args: Parameters<DevProcessGroup['start']>): DevProcess {
     if (this.#isStopping) throw new CommandError(ExitCode.Interrupted, '');
     return this.#children.start(...args);
   }
@@ -132,7 +132,7 @@ class DevCluster {
   }
 
   /** Rejects when the process exits, with the last line of its log, which may be deleted soon. */
-  async #failure({ name, exited }: Child): Promise<never> {
+  async #failure({ name, exited }: DevProcess): Promise<never> {
     const status = await exited;
     const last = this.#isStopping ? '' : readFileSync(this.#children.logFile(name), 'utf8').trimEnd().split('\n').at(-1);
     throw new CommandError(ExitCode.Error, `${name} did not start (${status}): ${last}`);
@@ -150,18 +150,18 @@ class DevCluster {
     await Promise.race([Promise.all(services.map(check)), ...services.map(({ child }) => this.#failure(child))]);
   }
 
-  async #reportExit({ name, exited }: Child): Promise<void> {
+  async #reportExit({ name, exited }: DevProcess): Promise<void> {
     const status = await exited;
-    if (!this.#isStopping) stderr(`${name} exited (${status}); its log is ${this.#children.logFile(name)}\n`);
+    if (!this.#isStopping) writeStderr(`${name} exited (${status}); its log is ${this.#children.logFile(name)}\n`);
   }
 
   #instructions(): string {
     const { members, dir } = this.#options;
-    const program = programAsTyped();
+    const program = programNameForHints();
     const services = [...this.#members, ...(this.#proxy === undefined ? [] : [this.#proxy])];
     const verb = services.length === 1 ? 'serves' : 'serve';
     return [
-      `${counted(members, 'member')}${this.#proxy === undefined ? '' : ' and a proxy'} ${verb}; data and logs are in ${this.#dir}`,
+      `${pluralizeCount(members, 'member')}${this.#proxy === undefined ? '' : ' and a proxy'} ${verb}; data and logs are in ${this.#dir}`,
       '',
       ...services.map(({ child, address }) => `  ${child.name.padEnd(7)} ${address}  (pid ${child.process.pid})`),
       ...(this.#consoleUrl === undefined ? [] : [`  console ${this.#consoleUrl}`]),
@@ -187,13 +187,13 @@ function makeDirectory(dir: string | undefined): string {
     mkdirSync(dir, { recursive: true });
     return resolve(dir);
   } catch (error) {
-    throw new CommandError(ExitCode.IO, ioText(error));
+    throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }
 
 /** Resolves with the exit status of a process that the signal ended. @throws CommandError */
-export async function runDev(options: DevOptions): Promise<number> {
-  const ports = await choosePorts(2 * options.members + (options.proxy ? 1 : 0), { first: options.port, isFixed: options.isPortFixed });
+export async function runDevCluster(options: DevClusterOptions): Promise<number> {
+  const ports = await chooseFreePorts(2 * options.members + (options.proxy ? 1 : 0), { first: options.port, isFixed: options.isPortFixed });
   // Under `nohup`, the program's loader already ignores SIGHUP.
   const stopSignals: readonly NodeJS.Signals[] = [
     'SIGINT',

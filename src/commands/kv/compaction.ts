@@ -1,11 +1,11 @@
 import { KV } from '../../api/gen/methods.ts';
-import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { stdout } from '../process/output.ts';
+import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counter, parsed, parseInt64 } from '../text/go-numbers.ts';
+import { counter, mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
 
-export const compaction: CommandSpec = {
+export const compactionCommand: CommandSpec = {
   name: 'compaction',
   args: '<revision>',
   group: 'Key-value commands',
@@ -18,21 +18,21 @@ export const compaction: CommandSpec = {
     { command: 'compaction 1000', about: 'forget what was before revision 1000' },
     { command: 'compaction --physical 1000', about: 'the same, waiting until it is done' },
   ],
-  flags: [{ name: 'physical', type: 'bool', usage: 'wait until the old revisions are removed from the database' }, ...guardFlags],
+  flags: [{ name: 'physical', type: 'bool', usage: 'wait until the old revisions are removed from the database' }, ...confirmationFlags],
   async run(inv) {
     const text = inv.onlyArg('compaction command needs 1 argument');
-    const revision = parsed(
+    const revision = mapNumberParseError(
       () => counter(parseInt64(text, 10)),
       (why) => new CommandError(ExitCode.Error, why),
     );
-    const look = async (): Promise<Outlook> => {
+    const look = async (): Promise<ActionPreview> => {
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
       return { deed: `forget history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
-    if (!(await mayProceed(inv, look))) return;
+    if (!(await confirmWithPreview(inv, look))) return;
     // Removing the old rows may take longer than the normal timeout.
     const physical = inv.flags.bool('physical');
     await inv.call(KV.compact, { revision, physical }, physical ? { timeoutMs: undefined } : {});
-    stdout(`compacted revision ${revision}\n`);
+    writeStdout(`compacted revision ${revision}\n`);
   },
 };

@@ -1,4 +1,4 @@
-import { consistency } from '../cli/globals.ts';
+import { consistencyFlag } from '../cli/globals.ts';
 import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
@@ -6,19 +6,19 @@ import {
   type RangeResponse,
 } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
-import type { Init } from '../../api/proto-io.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Flags } from '../cli/flags.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { stdout } from '../process/output.ts';
+import { writeStdout } from '../process/output.ts';
 import { quote } from '../text/quote.ts';
-import type { RangeHead, RangeSink } from '../printers/kinds.ts';
+import type { RangeMetadata, RangeSink } from '../printers/kinds.ts';
 import { hasOutputFlag, outputFlags } from '../cli/output-flags.ts';
-import { checkSpanFlags, explainNoMatch, keyRange, reportExtraWords } from './keys.ts';
-import { bytesOf, isDivisible, rangeParts, streamed, type RangePart, type RangeReader } from './range-parts.ts';
+import { checkRangeFlags, explainNoMatch, parseKeyRange, reportExtraArgs } from './keys.ts';
+import { totalKeyValueBytes, canPaginateRange, readRangeInParts, readRangeStream, type RangePart, type RangeReadOptions } from './range-parts.ts';
 
-const targets: Readonly<Record<string, number>> = {
+const sortTargets: Readonly<Record<string, number>> = {
   CREATE: SortTarget.CREATE,
   KEY: SortTarget.KEY,
   MODIFY: SortTarget.MOD,
@@ -27,14 +27,14 @@ const targets: Readonly<Record<string, number>> = {
 };
 
 /** Parses the arguments of `get`. @throws CommandError */
-export function getRequest(flags: Flags, args: readonly string[]): Init<RangeRequest> {
-  if (args.length === 0) throw badArgs('get command needs one argument as key and an optional argument as range_end');
+export function parseGetRequest(flags: ParsedFlags, args: readonly string[]): MessageInit<RangeRequest> {
+  if (args.length === 0) throw badArgsError('get command needs one argument as key and an optional argument as range_end');
   if (flags.bool('keys-only') && flags.bool('count-only'))
-    throw badArgs('`--keys-only` and `--count-only` cannot be set at the same time, choose one');
+    throw badArgsError('`--keys-only` and `--count-only` cannot be set at the same time, choose one');
   const consistency = flags.string('consistency');
   if (consistency !== 'l' && consistency !== 's')
     throw new CommandError(ExitCode.BadFeature, `unknown consistency flag ${quote(consistency)}`);
-  checkSpanFlags(flags, args);
+  checkRangeFlags(flags, args);
   // A negative limit means none.
   const limit = (name: string): number => Math.max(0, flags.int(name));
   const minCreate = limit('min-create-rev');
@@ -45,8 +45,8 @@ export function getRequest(flags: Flags, args: readonly string[]): Init<RangeReq
     throw new CommandError(ExitCode.BadFeature, `getMinCreateRev(=${minCreate}) > getMaxCreateRev(=${maxCreate})`);
   if (maxMod !== 0 && minMod > maxMod) throw new CommandError(ExitCode.BadFeature, `getMinModRev(=${minMod}) > getMaxModRev(=${maxMod})`);
   return {
-    ...keyRange(flags, args),
-    ...sorting(flags),
+    ...parseKeyRange(flags, args),
+    ...parseSortFlags(flags),
     limit: flags.int('limit'),
     revision: limit('rev'),
     serializable: consistency === 's',
@@ -59,12 +59,12 @@ export function getRequest(flags: Flags, args: readonly string[]): Init<RangeReq
   };
 }
 
-function sorting(flags: Flags): { sortOrder: number; sortTarget: number } {
+function parseSortFlags(flags: ParsedFlags): { sortOrder: number; sortTarget: number } {
   const order = flags.string('order').toUpperCase();
   const by = flags.string('sort-by').toUpperCase();
   if (order !== '' && order !== 'ASCEND' && order !== 'DESCEND')
     throw new CommandError(ExitCode.BadFeature, `bad sort order ${flags.string('order')}`);
-  const target = by === '' ? SortTarget.KEY : targets[by];
+  const target = by === '' ? SortTarget.KEY : sortTargets[by];
   if (target === undefined) throw new CommandError(ExitCode.BadFeature, `bad sort target ${flags.string('sort-by')}`);
   if (order === 'DESCEND') return { sortOrder: SortOrder.DESCEND, sortTarget: target };
   // The server sorts by every target if no order is given, except by key, in which order the store
@@ -80,36 +80,36 @@ function sorting(flags: Flags): { sortOrder: number; sortTarget: number } {
 const streamBytesMax = 1024 * 1024;
 
 /** Joins the parts of a stream to one answer; undefined when it is too large. */
-async function joined(reader: RangeReader, request: Init<RangeRequest>): Promise<RangeResponse | undefined> {
+async function joinRangeStream(reader: RangeReadOptions, request: MessageInit<RangeRequest>): Promise<RangeResponse | undefined> {
   const whole: RangeResponse = { header: undefined, kvs: [], more: false, count: 0 };
   let bytes = 0;
-  for await (const part of streamed(reader, request)) {
+  for await (const part of readRangeStream(reader, request)) {
     for (const kv of part.kvs) whole.kvs.push(kv);
     whole.header = part.header ?? whole.header;
     whole.more ||= part.more;
     whole.count = part.count || whole.count;
-    bytes += bytesOf(part.kvs);
-    if (bytes > streamBytesMax && isDivisible(request)) return undefined;
+    bytes += totalKeyValueBytes(part.kvs);
+    if (bytes > streamBytesMax && canPaginateRange(request)) return undefined;
   }
   return whole;
 }
 
-async function* parts(inv: Invocation, request: Init<RangeRequest>): AsyncGenerator<RangePart, void> {
+async function* readGetParts(inv: CommandInvocation, request: MessageInit<RangeRequest>): AsyncGenerator<RangePart, void> {
   const client = await inv.client();
   // Do not divide the read if another member might answer the next part, since it may not have the
   // revision yet; nor if the user limited the size, and expects an error for a larger answer.
   const divide = !(request.serializable === true && client.endpoints.length > 1) && !inv.flags.given('max-recv-bytes');
   const reader = { client, timeoutMs: inv.commandTimeoutMs, divide };
-  const whole = inv.flags.bool('stream') ? await joined(reader, request) : undefined;
-  if (whole === undefined) yield* rangeParts(reader, request);
+  const whole = inv.flags.bool('stream') ? await joinRangeStream(reader, request) : undefined;
+  if (whole === undefined) yield* readRangeInParts(reader, request);
   else yield { head: whole, kvs: whole.kvs };
 }
 
-async function open(inv: Invocation, head: RangeHead): Promise<RangeSink> {
+async function openRangeSink(inv: CommandInvocation, head: RangeMetadata): Promise<RangeSink> {
   const printer = await inv.printer();
   const { format } = printer;
-  if (inv.flags.bool('count-only') && format !== 'fields') throw badArgs('--count-only is only for `--write-out=fields`');
-  if (inv.flags.bool('print-value-only') && format !== 'simple') throw badArgs('print-value-only is only for `--write-out=simple`');
+  if (inv.flags.bool('count-only') && format !== 'fields') throw badArgsError('--count-only is only for `--write-out=fields`');
+  if (inv.flags.bool('print-value-only') && format !== 'simple') throw badArgsError('print-value-only is only for `--write-out=simple`');
   return printer.range(head);
 }
 
@@ -117,22 +117,22 @@ async function open(inv: Invocation, head: RangeHead): Promise<RangeSink> {
  * Prints the value unchanged, for files and pipes. A missing key is an error, since empty output
  * would look like its value.
  */
-async function raw(inv: Invocation, request: Init<RangeRequest>): Promise<void> {
-  if ((request.rangeEnd?.length ?? 0) > 0) throw badArgs('--raw prints the value of one key');
+async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeRequest>): Promise<void> {
+  if ((request.rangeEnd?.length ?? 0) > 0) throw badArgsError('--raw prints the value of one key');
   const [kv] = (await inv.call(KV.range, request)).kvs;
   if (kv === undefined) throw new CommandError(ExitCode.Error, 'there is no such key');
-  stdout(kv.value);
+  writeStdout(kv.value);
 }
 
 /** The revision for `--at`. */
-async function pastRevision(inv: Invocation): Promise<{ readonly revision?: number }> {
+async function resolveAtFlag(inv: CommandInvocation): Promise<{ readonly revision?: number }> {
   if (!inv.flags.has('at') || !inv.flags.given('at')) return {};
-  if (inv.flags.given('rev')) throw badArgs('`--at` and `--rev` cannot be set at the same time, choose one');
-  const { revisionAt } = await import('./past.ts');
-  return { revision: await revisionAt(inv, inv.flags.string('at'), process.stderr.isTTY === true) };
+  if (inv.flags.given('rev')) throw badArgsError('`--at` and `--rev` cannot be set at the same time, choose one');
+  const { findRevisionAtTime } = await import('./past.ts');
+  return { revision: await findRevisionAtTime(inv, inv.flags.string('at'), process.stderr.isTTY === true) };
 }
 
-export const get: CommandSpec = {
+export const getCommand: CommandSpec = {
   name: 'get',
   args: '<key> [range_end]',
   group: 'Key-value commands',
@@ -158,7 +158,7 @@ export const get: CommandSpec = {
       usage: 'read the store as it was some time ago, such as 10m or 14:30; known to tsetcd',
       tsetcdOnly: true,
     },
-    consistency,
+    consistencyFlag,
     { name: 'count-only', type: 'bool', usage: 'only the number of keys (with --write-out=fields)' },
     { name: 'from-key', type: 'bool', usage: 'all keys from the given one on, by bytes' },
     { name: 'keys-only', type: 'bool', usage: 'keys without their values' },
@@ -185,16 +185,16 @@ export const get: CommandSpec = {
   complete: ['keys'],
   async run(inv) {
     const isAll = inv.isTsetcd && inv.args.length === 0 && inv.flags.bool('prefix');
-    const request = { ...getRequest(inv.flags, isAll ? [''] : inv.args), ...(await pastRevision(inv)) };
-    reportExtraWords(inv, inv.args.slice(2));
+    const request = { ...parseGetRequest(inv.flags, isAll ? [''] : inv.args), ...(await resolveAtFlag(inv)) };
+    reportExtraArgs(inv, inv.args.slice(2));
     if (inv.flags.has('raw') && inv.flags.bool('raw')) {
-      if (hasOutputFlag(inv.flags)) throw badArgs('--raw prints the bytes as they are, and nothing can be chosen of them');
-      return raw(inv, request);
+      if (hasOutputFlag(inv.flags)) throw badArgsError('--raw prints the bytes as they are, and nothing can be chosen of them');
+      return printRawValue(inv, request);
     }
     let sink: RangeSink | undefined;
     let count = 0;
-    for await (const { head, kvs } of parts(inv, request)) {
-      sink ??= await open(inv, head);
+    for await (const { head, kvs } of readGetParts(inv, request)) {
+      sink ??= await openRangeSink(inv, head);
       sink.pairs(kvs);
       count = head.count;
     }

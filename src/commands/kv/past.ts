@@ -2,16 +2,16 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ChannelTls } from '../../wire/channel-options.ts';
 import { parseEndpoint } from '../../client/options.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stderr } from '../process/output.ts';
-import { parsePastTime, skewMs } from '../cli/time-flag.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+import { parsePastTime, clockSkewToleranceMs } from '../cli/time-flag.ts';
 
 /** After a member has named the revision, the others have this much time to answer, ms. */
-const othersMs = 1000;
+const otherMembersWaitMs = 1000;
 
-interface Question {
+interface TimeQuery {
   /** For a member: `ago=600`, or `at=` with seconds since 1970. Members remember whole seconds. */
   readonly query: string;
   /** For the user, who may have meant another day or time zone. */
@@ -19,14 +19,14 @@ interface Question {
 }
 
 /** @throws CommandError */
-function questionOf(text: string): Question {
+function parseTimeQuery(text: string): TimeQuery {
   const { epochMs, agoMs } = parsePastTime(text);
   if (agoMs !== undefined) return { query: `ago=${Math.round(agoMs) / 1000}`, when: `${text.replace(/^-| ago$/g, '')} ago` };
   const second = Math.floor(epochMs / 1000);
   return { query: `at=${Math.max(0, second)}`, when: `at ${new Date(second * 1000).toISOString()}` };
 }
 
-interface Answer {
+interface RevisionAtResult {
   readonly revision: number;
   /** The beginning of the period that the member remembers. */
   readonly since: string;
@@ -36,7 +36,7 @@ interface Answer {
   readonly isApart?: boolean;
   /** The member could not catch up with the others. */
   readonly isBehind?: boolean;
-  /** By how much the member's clock is ahead of the one here, ms. Up to `skewMs`, it counts as 0. */
+  /** By how much the member's clock is ahead of the one here, ms. Up to `clockSkewToleranceMs`, it counts as 0. */
   readonly aheadMs: number;
 }
 
@@ -45,24 +45,24 @@ interface Answer {
  *
  * @returns the error if the member does not answer
  */
-async function ask(endpoint: string, tls: ChannelTls | undefined, question: string): Promise<Answer | Error | undefined> {
+async function queryMember(endpoint: string, tls: ChannelTls | undefined, question: string): Promise<RevisionAtResult | Error | undefined> {
   const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
   if (unix) return undefined;
-  const { fetchText } = await import('../../wire/fetch-text.ts');
+  const { httpGetText } = await import('../../wire/fetch-text.ts');
   const askedMs = Date.now();
   let text: string;
   try {
-    text = await fetchText(`${secure ? 'https' : 'http'}://${address}/revision?${question}`, tls);
+    text = await httpGetText(`${secure ? 'https' : 'http'}://${address}/revision?${question}`, tls);
   } catch (error) {
     return error as Error;
   }
   try {
     const answer: unknown = JSON.parse(text);
-    const { revision, since, inDoubt, isApart, isBehind, now } = answer as Partial<Answer> & { readonly now?: string };
+    const { revision, since, inDoubt, isApart, isBehind, now } = answer as Partial<RevisionAtResult> & { readonly now?: string };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
     // Earlier versions do not tell their time.
     const nowMs = now === undefined ? askedMs : Date.parse(now);
-    const isNear = nowMs >= askedMs - skewMs && nowMs <= Date.now() + skewMs;
+    const isNear = nowMs >= askedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
     return {
       revision,
       since,
@@ -77,21 +77,21 @@ async function ask(endpoint: string, tls: ChannelTls | undefined, question: stri
 }
 
 /** The answers of all members; undefined also for those that are late when another one has named the revision. */
-function askAll(endpoints: readonly string[], tls: ChannelTls | undefined, query: string): Promise<(Answer | Error | undefined)[]> {
-  const asked = endpoints.map((endpoint) => ask(endpoint, tls, query));
+function queryAllMembers(endpoints: readonly string[], tls: ChannelTls | undefined, query: string): Promise<(RevisionAtResult | Error | undefined)[]> {
+  const asked = endpoints.map((endpoint) => queryMember(endpoint, tls, query));
   const named = asked.map(async (one) => {
     const answer = await one;
-    if (answer === undefined || answer instanceof Error || answer.revision === 0 || !isSound(answer, query)) throw new Error('no revision');
+    if (answer === undefined || answer instanceof Error || answer.revision === 0 || !isClockReliable(answer, query)) throw new Error('no revision');
   });
   const late = Promise.any(named).then(
-    () => pause(othersMs, undefined, { ref: false }),
+    () => pause(otherMembersWaitMs, undefined, { ref: false }),
     () => undefined,
   );
   return Promise.all(asked.map((one) => Promise.race([one, late])));
 }
 
 /** A time of day means another moment to a member whose clock shows another time. */
-const isSound = ({ aheadMs }: Answer, query: string): boolean => query.startsWith('ago') || aheadMs === 0;
+const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean => query.startsWith('ago') || aheadMs === 0;
 
 /**
  * The newest revision at a given time. Says on standard error which one it is, and which moment was
@@ -100,16 +100,16 @@ const isSound = ({ aheadMs }: Answer, query: string): boolean => query.startsWit
  * @param isTold  if false, it says nothing
  * @throws CommandError when no member remembers it
  */
-export async function revisionAt(inv: Invocation, time: string, isTold: boolean): Promise<number> {
-  const { query, when } = questionOf(time);
+export async function findRevisionAtTime(inv: CommandInvocation, time: string, isTold: boolean): Promise<number> {
+  const { query, when } = parseTimeQuery(time);
   inv.readEnvironment();
-  const { endpoints, tls } = await clientOptions(inv.flags);
-  const all = await askAll(endpoints, tls, query);
-  const answers = all.filter((a): a is Answer => a !== undefined && !(a instanceof Error));
-  const sound = answers.filter((a) => isSound(a, query));
+  const { endpoints, tls } = await clientOptionsFromFlags(inv.flags);
+  const all = await queryAllMembers(endpoints, tls, query);
+  const answers = all.filter((a): a is RevisionAtResult => a !== undefined && !(a instanceof Error));
+  const sound = answers.filter((a) => isClockReliable(a, query));
   const known = Math.max(0, ...sound.map((a) => a.revision));
   if (known > 0) {
-    if (isTold) stderr(`taking revision ${known}, the newest ${when}\n`);
+    if (isTold) writeStderr(`taking revision ${known}, the newest ${when}\n`);
     return known;
   }
   const [other] = answers;
@@ -149,9 +149,9 @@ export async function revisionAt(inv: Invocation, time: string, isTold: boolean)
 }
 
 /** Parses a revision or a time. @throws CommandError */
-export async function revisionOf(inv: Invocation, text: string): Promise<number> {
-  if (!/^\d+$/.test(text)) return revisionAt(inv, text, true);
+export async function resolveRevisionOrTime(inv: CommandInvocation, text: string): Promise<number> {
+  if (!/^\d+$/.test(text)) return findRevisionAtTime(inv, text, true);
   const revision = Number(text);
-  if (revision < 1 || !Number.isSafeInteger(revision)) throw badArgs('a revision is a number from 1 on');
+  if (revision < 1 || !Number.isSafeInteger(revision)) throw badArgsError('a revision is a number from 1 on');
   return revision;
 }

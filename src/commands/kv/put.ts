@@ -1,63 +1,63 @@
 import { readFileSync } from 'node:fs';
-import { ioText } from '../process/io-text.ts';
+import { formatIoError } from '../process/io-text.ts';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import type { PutRequest, PutResponse, RequestOp, TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { compare, op } from '../../client/client.ts';
-import { rpcErrorIn } from '../../client/portions.ts';
-import { mayBeDone } from '../../client/retry.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Flags } from '../cli/flags.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr, stdin } from '../process/output.ts';
+import { findRpcErrorCause } from '../../client/portions.ts';
+import { mayWriteHaveApplied } from '../../client/retry.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr, stdin } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { parsed, parseInt64 } from '../text/go-numbers.ts';
-import { toBytes } from '../text/quote.ts';
-import { reportExtraWords } from './keys.ts';
+import { mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
+import { argumentToBytes } from '../text/quote.ts';
+import { reportExtraArgs } from './keys.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
-function fileValue(flags: Flags, args: readonly string[]): Uint8Array | undefined {
+function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array | undefined {
   if (!flags.has('file') || !flags.given('file')) return undefined;
-  if (args.length > 1 || flags.bool('ignore-value')) throw badArgs('--file gives the value: leave out the other one');
+  if (args.length > 1 || flags.bool('ignore-value')) throw badArgsError('--file gives the value: leave out the other one');
   try {
     return readFileSync(flags.string('file'));
   } catch (error) {
-    throw new CommandError(ExitCode.IO, ioText(error));
+    throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }
 
 /**
  * Parses the arguments of `put`; a missing value is read from standard input. @throws CommandError
  */
-export function putRequest(flags: Flags, args: readonly string[], readValue = () => stdin.all()): Init<PutRequest> {
+export function parsePutRequest(flags: ParsedFlags, args: readonly string[], readValue = () => stdin.all()): MessageInit<PutRequest> {
   const [key] = args;
-  if (key === undefined) throw badArgs('put command needs 1 argument and input from stdin or 2 arguments');
-  if (flags.bool('ignore-value') && args.length > 1) throw badArgs("put command needs only 1 argument when 'ignore-value' is set");
-  let value = fileValue(flags, args);
+  if (key === undefined) throw badArgsError('put command needs 1 argument and input from stdin or 2 arguments');
+  if (flags.bool('ignore-value') && args.length > 1) throw badArgsError("put command needs only 1 argument when 'ignore-value' is set");
+  let value = readFileFlag(flags, args);
   if (value === undefined && !flags.bool('ignore-value')) {
-    value = args[1] === undefined ? readValue() : toBytes(args[1]);
-    if (args[1] === undefined && value.length === 0) throw badArgs('put command needs 1 argument and input from stdin or 2 arguments');
+    value = args[1] === undefined ? readValue() : argumentToBytes(args[1]);
+    if (args[1] === undefined && value.length === 0) throw badArgsError('put command needs 1 argument and input from stdin or 2 arguments');
   }
   return {
-    key: toBytes(key),
+    key: argumentToBytes(key),
     value,
-    lease: leaseFlag(flags.string('lease')),
+    lease: parseLeaseFlag(flags.string('lease')),
     prevKv: flags.bool('prev-kv'),
     ignoreValue: flags.bool('ignore-value'),
     ignoreLease: flags.bool('ignore-lease'),
   };
 }
 
-const leaseFlag = (text: string): bigint =>
-  parsed(
+const parseLeaseFlag = (text: string): bigint =>
+  mapNumberParseError(
     () => parseInt64(text, 16),
-    (why) => badArgs(`bad lease ID (${why}), expecting ID in Hex`),
+    (why) => badArgsError(`bad lease ID (${why}), expecting ID in Hex`),
   );
 
 /** Flags for conditional writes, and for a write with its own lease. */
-export const ifRevision: FlagSpec = {
+export const ifRevisionFlag: FlagSpec = {
   name: 'if-rev',
   type: 'int',
   value: 'REV',
@@ -66,46 +66,46 @@ export const ifRevision: FlagSpec = {
 };
 
 /** Writes a key if it is unchanged. @throws CommandError when it has changed */
-export async function writeIf(inv: Invocation, key: Uint8Array, revision: number, operation: Init<RequestOp>): Promise<TxnResponse> {
+export async function writeIfUnchanged(inv: CommandInvocation, key: Uint8Array, revision: number, operation: MessageInit<RequestOp>): Promise<TxnResponse> {
   const response = await inv.call(KV.txn, {
     compare: [compare.modRevision(key, '=', revision)],
     success: [operation],
     failure: [op.get(key, { keysOnly: true })],
   });
   if (response.succeeded) return response;
-  throw refused(response.responses[0]?.responseRange?.kvs[0], revision);
+  throw revisionMismatchError(response.responses[0]?.responseRange?.kvs[0], revision);
 }
 
 /** The error when a key is not as it was at `revision`; 0 means that it did not exist. */
-export function refused(now: KeyValue | undefined, revision: number): CommandError {
+export function revisionMismatchError(now: KeyValue | undefined, revision: number): CommandError {
   const text =
     now === undefined ? 'there is no such key' : revision === 0 ? 'the key is there' : `the key was changed at revision ${now.modRevision}`;
   return new CommandError(ExitCode.Error, `nothing was written: ${text}`);
 }
 
 /** Writes with a condition, or with a new lease for this key. */
-async function putSpecially(inv: Invocation, request: Init<PutRequest>): Promise<PutResponse | undefined> {
+async function putWithConditionOrTtl(inv: CommandInvocation, request: MessageInit<PutRequest>): Promise<PutResponse | undefined> {
   const { flags } = inv;
   const absent = flags.bool('if-absent');
-  if (absent && flags.given('if-rev')) throw badArgs('--if-absent and --if-rev cannot be given together');
+  if (absent && flags.given('if-rev')) throw badArgsError('--if-absent and --if-rev cannot be given together');
   const ttl = Number(flags.bigint('ttl'));
   if (ttl > 0 && (flags.given('lease') || flags.bool('ignore-lease')))
-    throw badArgs('--ttl grants a lease of its own: leave out --lease and --ignore-lease');
+    throw badArgsError('--ttl grants a lease of its own: leave out --lease and --ignore-lease');
   const lease = ttl > 0 ? (await inv.call(Lease.leaseGrant, { TTL: ttl })).ID : request.lease;
   try {
     const write = { ...request, lease };
     if (!absent && !flags.given('if-rev')) return await inv.call(KV.put, write);
-    const response = await writeIf(inv, request.key ?? new Uint8Array(0), absent ? 0 : flags.int('if-rev'), { requestPut: write });
+    const response = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), absent ? 0 : flags.int('if-rev'), { requestPut: write });
     return response.responses[0]?.responsePut;
   } catch (error) {
     // If nothing was written, the new lease is not needed. Otherwise, ending it would delete the
     // key.
-    if (ttl > 0 && !mayBeDone(rpcErrorIn(error))) await inv.call(Lease.leaseRevoke, { ID: lease }).catch(() => undefined);
+    if (ttl > 0 && !mayWriteHaveApplied(findRpcErrorCause(error))) await inv.call(Lease.leaseRevoke, { ID: lease }).catch(() => undefined);
     throw error;
   }
 }
 
-export const put: CommandSpec = {
+export const putCommand: CommandSpec = {
   name: 'put',
   args: '<key> [value]',
   group: 'Key-value commands',
@@ -123,7 +123,7 @@ export const put: CommandSpec = {
   flags: [
     { name: 'file', type: 'string', value: 'FILE', usage: 'file that the value is read from', tsetcdOnly: true, complete: 'files' },
     { name: 'if-absent', type: 'bool', usage: 'only when there is no such key; else exit code 1', tsetcdOnly: true },
-    ifRevision,
+    ifRevisionFlag,
     { name: 'ignore-lease', type: 'bool', usage: 'keep the lease that the key has' },
     { name: 'ignore-value', type: 'bool', usage: 'keep the value that the key has' },
     { name: 'lease', type: 'string', default: '0', value: 'ID', usage: 'lease to attach the key to (hexadecimal)', complete: 'leases' },
@@ -133,14 +133,14 @@ export const put: CommandSpec = {
   ],
   complete: ['keys'],
   async run(inv) {
-    reportExtraWords(inv, inv.args.slice(2));
-    const request = putRequest(inv.flags, inv.args, () => {
+    reportExtraArgs(inv, inv.args.slice(2));
+    const request = parsePutRequest(inv.flags, inv.args, () => {
       if (inv.showsHints && process.stdin.isTTY === true)
-        stderr('hint: no value was given (`put KEY VALUE`), so it is read from the terminal: Ctrl-D ends it, Ctrl-C cancels\n');
+        writeStderr('hint: no value was given (`put KEY VALUE`), so it is read from the terminal: Ctrl-D ends it, Ctrl-C cancels\n');
       return stdin.all();
     });
     const special = inv.flags.has('ttl') && ['if-absent', 'if-rev', 'ttl'].some((name) => inv.flags.given(name));
-    const answer = special ? await putSpecially(inv, request) : await inv.call(KV.put, request);
+    const answer = special ? await putWithConditionOrTtl(inv, request) : await inv.call(KV.put, request);
     if (answer !== undefined) inv.print('put', answer);
   },
 };

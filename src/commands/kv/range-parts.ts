@@ -13,12 +13,12 @@ import {
 import { keyAfter } from '../../base/bytes.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import { EtcdError } from '../../client/errors.ts';
-import type { RangeHead } from '../printers/kinds.ts';
-import { outputRoom } from '../process/output.ts';
+import type { RangeMetadata } from '../printers/kinds.ts';
+import { waitForStdoutCapacity } from '../process/output.ts';
 
 /**
  * Keys of the first page, which fit in memory even if every value has the size of the largest
@@ -35,7 +35,7 @@ const restBytesMax = 64 * 1024 * 1024;
 /** Maximum number of keys in one page. */
 const pageKeysMax = 32_768;
 
-export interface RangeReader {
+export interface RangeReadOptions {
   readonly client: Client;
   /** How long to wait for a page, or for the next message of the stream, ms. */
   readonly timeoutMs: number;
@@ -46,7 +46,7 @@ export interface RangeReader {
 }
 
 /** Whether several pages at one revision give the same result as a single read. */
-export function isDivisible(r: Init<RangeRequest>): boolean {
+export function canPaginateRange(r: MessageInit<RangeRequest>): boolean {
   return (
     (r.rangeEnd?.length ?? 0) > 0 &&
     (r.sortOrder ?? SortOrder.NONE) === SortOrder.NONE &&
@@ -58,7 +58,7 @@ export function isDivisible(r: Init<RangeRequest>): boolean {
 
 export interface RangePart {
   /** Information about the whole range, the same in every part. */
-  readonly head: RangeHead;
+  readonly head: RangeMetadata;
   readonly kvs: readonly KeyValue[];
 }
 
@@ -67,10 +67,10 @@ export interface RangePart {
  * that cannot be divided gives a single part.
  * @throws EtcdError, for a very long range also in the middle, since its revision may be compacted
  */
-export async function* rangeParts(reader: RangeReader, request: Init<RangeRequest>): AsyncGenerator<RangePart, void> {
+export async function* readRangeInParts(reader: RangeReadOptions, request: MessageInit<RangeRequest>): AsyncGenerator<RangePart, void> {
   const { client, timeoutMs } = reader;
   const limit = Math.max(0, request.limit ?? 0);
-  if (reader.divide === false || !isDivisible(request) || (limit > 0 && limit <= firstPageKeys)) {
+  if (reader.divide === false || !canPaginateRange(request) || (limit > 0 && limit <= firstPageKeys)) {
     const { kvs, ...head } = await client.call(KV.range, request, { timeoutMs });
     yield { head, kvs };
     return;
@@ -83,37 +83,37 @@ export async function* rangeParts(reader: RangeReader, request: Init<RangeReques
     return;
   }
   const wantsNewest = (request.revision ?? 0) <= 0;
-  let rest: Init<RangeRequest> & { limit: number } = {
+  let rest: MessageInit<RangeRequest> & { limit: number } = {
     ...request,
     revision: wantsNewest ? first.header?.revision : request.revision,
     key: keyAfter(last.key),
     limit: limit === 0 ? 0 : limit - first.kvs.length,
   };
   const keysLeft = Math.min(first.count, limit === 0 ? Infinity : limit) - first.kvs.length;
-  if ((bytesOf(first.kvs) / first.kvs.length) * keysLeft <= (reader.restBytesMax ?? restBytesMax)) {
-    const whole = await inOneAnswer(reader, rest, wantsNewest);
+  if ((totalKeyValueBytes(first.kvs) / first.kvs.length) * keysLeft <= (reader.restBytesMax ?? restBytesMax)) {
+    const whole = await readInOneResponse(reader, rest, wantsNewest);
     // No part was returned yet, so start again at a newer revision.
-    if (whole === 'compacted') return yield* rangeParts(reader, request);
+    if (whole === 'compacted') return yield* readRangeInParts(reader, request);
     if (whole !== 'too much') {
       yield { head, kvs: first.kvs };
-      await outputRoom();
+      await waitForStdoutCapacity();
       yield { head, kvs: whole };
       return;
     }
   }
   // The caller may print slowly. Do not let that delay the reading for long, since the revision may
   // be compacted.
-  await outputRoom();
+  await waitForStdoutCapacity();
   yield { head, kvs: first.kvs };
   const taken = (kvs: readonly KeyValue[]): void => {
     const end = kvs.at(-1);
     if (end !== undefined) rest = { ...rest, key: keyAfter(end.key), limit: rest.limit === 0 ? 0 : rest.limit - kvs.length };
   };
   try {
-    for await (const { kvs } of streamed(reader, rest)) {
+    for await (const { kvs } of readRangeStream(reader, rest)) {
       taken(kvs);
       yield { head, kvs };
-      await outputRoom();
+      await waitForStdoutCapacity();
     }
     return;
   } catch (error) {
@@ -121,16 +121,16 @@ export async function* rangeParts(reader: RangeReader, request: Init<RangeReques
     if (!(error instanceof RpcError) || (error.code !== Code.Unimplemented && error.code !== Code.Unavailable)) throw error;
     if (limit > 0 && rest.limit === 0) return;
   }
-  for await (const kvs of pages(reader, rest)) {
+  for await (const kvs of readPages(reader, rest)) {
     yield { head, kvs };
-    await outputRoom();
+    await waitForStdoutCapacity();
   }
 }
 
 /** @throws EtcdError */
-async function inOneAnswer(
-  { client, timeoutMs }: RangeReader,
-  request: Init<RangeRequest>,
+async function readInOneResponse(
+  { client, timeoutMs }: RangeReadOptions,
+  request: MessageInit<RangeRequest>,
   wantsNewest: boolean,
 ): Promise<readonly KeyValue[] | 'compacted' | 'too much'> {
   try {
@@ -145,13 +145,13 @@ async function inOneAnswer(
   }
 }
 
-export function bytesOf(kvs: readonly KeyValue[]): number {
+export function totalKeyValueBytes(kvs: readonly KeyValue[]): number {
   let bytes = 0;
   for (const kv of kvs) bytes += kv.key.length + kv.value.length;
   return bytes;
 }
 
-async function* pages({ client, timeoutMs }: RangeReader, request: Init<RangeRequest>): AsyncGenerator<readonly KeyValue[], void> {
+async function* readPages({ client, timeoutMs }: RangeReadOptions, request: MessageInit<RangeRequest>): AsyncGenerator<readonly KeyValue[], void> {
   let { key, limit = 0 } = request;
   for (let size = firstPageKeys; ;) {
     const page = await client.call(KV.range, { ...request, key, limit: limit === 0 ? size : Math.min(size, limit) }, { timeoutMs });
@@ -160,14 +160,14 @@ async function* pages({ client, timeoutMs }: RangeReader, request: Init<RangeReq
     if (limit > 0 && (limit -= page.kvs.length) <= 0) return;
     if (!page.more || last === undefined) return;
     key = keyAfter(last.key);
-    const bytes = bytesOf(page.kvs);
+    const bytes = totalKeyValueBytes(page.kvs);
     if (bytes < pageBytes) size = Math.min(pageKeysMax, size * 2);
     else if (bytes > pageBytes * 4) size = Math.max(1, size >>> 1);
   }
 }
 
 /** The messages of a RangeStream. The stream is paused while the caller works. */
-export async function* streamed({ client, timeoutMs }: RangeReader, request: Init<RangeRequest>): AsyncGenerator<RangeResponse, void> {
+export async function* readRangeStream({ client, timeoutMs }: RangeReadOptions, request: MessageInit<RangeRequest>): AsyncGenerator<RangeResponse, void> {
   const { stream, slot } = await client.connection.stream(KV.rangeStream);
   const waiting: RangeResponse[] = [];
   let ended: Status | undefined;

@@ -3,16 +3,16 @@
  * quotes only around spaces, no word is ignored, and an error has a position.
  */
 import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { findCommand } from '../cli/find.ts';
-import { FlagError, Flags, HelpWanted } from '../cli/flags.ts';
-import { splitLine, unclosedQuoteAt, wordStarts } from '../cli/words.ts';
+import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
+import { splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
 import { CommandError } from '../process/exit.ts';
 import { quote } from '../text/quote.ts';
-import { compareTargets, parseCompare, parseRequest, txnCommands } from './txn-syntax.ts';
+import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands } from './txn-syntax.ts';
 
 /** A mistake in a line. */
-export class LineError extends Error {
+export class TxnLineError extends Error {
   /** The index of the first wrong character. */
   readonly at: number;
 
@@ -41,85 +41,85 @@ class Cursor {
     return text;
   }
 
-  /** A text in quotes, or what `bare` matches. @throws LineError */
+  /** A text in quotes, or what `bare` matches. @throws TxnLineError */
   text(bare: RegExp, missing: string): string {
     const start = this.at;
     if (!/["'`]/.test(this.#line.charAt(start))) {
       const text = this.take(bare);
-      if (text === undefined) throw new LineError(start, missing);
+      if (text === undefined) throw new TxnLineError(start, missing);
       return text;
     }
     const quoted = this.take(/"(?:\\.|[^"\\])*"|'[^']*'|`[^`]*`/y);
-    if (quoted === undefined) throw new LineError(start, 'this quote is not closed');
-    return quoted.startsWith('"') ? located(start, () => splitLine(quoted)[0] ?? '') : quoted.slice(1, -1);
+    if (quoted === undefined) throw new TxnLineError(start, 'this quote is not closed');
+    return quoted.startsWith('"') ? withErrorPosition(start, () => splitLineIntoWords(quoted)[0] ?? '') : quoted.slice(1, -1);
   }
 }
 
 /** Gives a position to the errors of `parse`. */
-function located<T>(at: number, parse: () => T): T {
+function withErrorPosition<T>(at: number, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    throw new LineError(
+    throw new TxnLineError(
       at,
       error.message === 'invalid syntax' ? 'unknown escape in double quotes: write a backslash as \\\\' : error.message,
     );
   }
 }
 
-/** Parses a condition such as `value(foo) = bar` or `version("a b")>0`. @throws LineError */
-export function parseTypedCompare(line: string): Init<Compare> {
+/** Parses a condition such as `value(foo) = bar` or `version("a b")>0`. @throws TxnLineError */
+export function parseInteractiveCompare(line: string): MessageInit<Compare> {
   const cursor = new Cursor(line);
   const start = cursor.at;
   const target = cursor.take(/\w*/y) ?? '';
-  if (/^(put|get|del)$/.test(target)) throw new LineError(start, 'requests come in the next section: end the compares with an empty line');
-  if (!Object.hasOwn(compareTargets, target)) throw new LineError(start, 'expected value, version, create, mod or lease');
-  if (cursor.take(/\(/y) === undefined) throw new LineError(cursor.at, `expected a key in parentheses, as in ${target}(foo)`);
+  if (/^(put|get|del)$/.test(target)) throw new TxnLineError(start, 'requests come in the next section: end the compares with an empty line');
+  if (!Object.hasOwn(compareTargets, target)) throw new TxnLineError(start, 'expected value, version, create, mod or lease');
+  if (cursor.take(/\(/y) === undefined) throw new TxnLineError(cursor.at, `expected a key in parentheses, as in ${target}(foo)`);
   const keyAt = cursor.at;
   const key = cursor.text(/[^ \t)]+/y, 'expected a key');
-  if (key === '') throw new LineError(keyAt, 'expected a key');
-  if (cursor.take(/\)/y) === undefined) throw new LineError(cursor.at, 'expected ); put a key with spaces in quotes');
+  if (key === '') throw new TxnLineError(keyAt, 'expected a key');
+  if (cursor.take(/\)/y) === undefined) throw new TxnLineError(cursor.at, 'expected ); put a key with spaces in quotes');
   const operatorAt = cursor.at;
   const operator = cursor.take(/[=!<>]+/y)?.replace(/^==$/, '=') ?? '';
-  if (!['=', '!=', '<', '>'].includes(operator)) throw new LineError(operatorAt, 'expected one of the operators =, !=, < and >');
+  if (!['=', '!=', '<', '>'].includes(operator)) throw new TxnLineError(operatorAt, 'expected one of the operators =, !=, < and >');
   const valueAt = cursor.at;
   const value = cursor.text(/[^ \t]+/y, 'expected a value; write "" for an empty one');
   if (cursor.at < line.length)
-    throw new LineError(cursor.at, 'unexpected text: write one compare per line, and a value with spaces in quotes');
+    throw new TxnLineError(cursor.at, 'unexpected text: write one compare per line, and a value with spaces in quotes');
   try {
     return parseCompare(`${target}(${quote(key)}) ${operator} ${quote(value)}`);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    throw new LineError(valueAt, target === 'lease' ? 'expected a lease ID in hexadecimal' : 'expected an integer');
+    throw new TxnLineError(valueAt, target === 'lease' ? 'expected a lease ID in hexadecimal' : 'expected an integer');
   }
 }
 
-/** Parses a `put`, `get` or `del` line. @throws LineError */
-export function parseTypedRequest(line: string): Init<RequestOp> {
+/** Parses a `put`, `get` or `del` line. @throws TxnLineError */
+export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> {
   const unclosed = unclosedQuoteAt(line);
-  if (unclosed >= 0) throw new LineError(unclosed, 'this quote is not closed');
-  const starts = wordStarts(line);
-  const words = starts.map((start, i) => located(start, () => splitLine(line.slice(start, starts[i + 1]))[0] ?? ''));
+  if (unclosed >= 0) throw new TxnLineError(unclosed, 'this quote is not closed');
+  const starts = wordStartOffsets(line);
+  const words = starts.map((start, i) => withErrorPosition(start, () => splitLineIntoWords(line.slice(start, starts[i + 1]))[0] ?? ''));
   const [name = ''] = words;
-  if (!/^(put|get|del)$/.test(name)) throw new LineError(starts[0] ?? 0, 'expected put, get or del');
+  if (!/^(put|get|del)$/.test(name)) throw new TxnLineError(starts[0] ?? 0, 'expected put, get or del');
   const { path } = findCommand(txnCommands, [name], { program: '', globals: [] });
-  const flags = new Flags(path.spec.flags ?? []);
+  const flags = new ParsedFlags(path.spec.flags ?? []);
   try {
     flags.parse(words.slice(1));
   } catch (error) {
-    if (!(error instanceof FlagError || error instanceof HelpWanted)) throw error;
+    if (!(error instanceof FlagError || error instanceof HelpRequested)) throw error;
     const culprit = words.findIndex((word) => word.startsWith('-') && error.message.includes(word.replace(/=.*/, '')));
-    throw new LineError(
+    throw new TxnLineError(
       starts[culprit] ?? line.length,
       error instanceof FlagError ? error.message : 'there is no help here: see `txn --help`',
     );
   }
   const [key, value, extra] = flags.args;
-  if (key === undefined && !(name === 'get' && flags.bool('prefix'))) throw new LineError(line.length, 'expected a key');
+  if (key === undefined && !(name === 'get' && flags.bool('prefix'))) throw new TxnLineError(line.length, 'expected a key');
   if (extra !== undefined)
-    throw new LineError(starts[words.lastIndexOf(extra)] ?? 0, 'unexpected word: put a key or a value with spaces in quotes');
+    throw new TxnLineError(starts[words.lastIndexOf(extra)] ?? 0, 'unexpected word: put a key or a value with spaces in quotes');
   if (name === 'put' && value === undefined && !flags.bool('ignore-value'))
-    throw new LineError(line.length, 'expected a value; write "" for an empty one');
-  return located(starts[1] ?? 0, () => parseRequest(key === undefined ? `${line} ""` : line));
+    throw new TxnLineError(line.length, 'expected a value; write "" for an empty one');
+  return withErrorPosition(starts[1] ?? 0, () => parseTxnRequestOp(key === undefined ? `${line} ""` : line));
 }

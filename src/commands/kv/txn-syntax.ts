@@ -6,18 +6,18 @@ import {
   type RequestOp,
   type TxnRequest,
 } from '../../api/gen/etcdserverpb.ts';
-import type { Init } from '../../api/proto-io.ts';
-import { badArgs, CommandError, ExitCode, Hint } from '../process/exit.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import { badArgsError, CommandError, ExitCode, ErrorHint } from '../process/exit.ts';
 import { findCommand, UnknownCommand } from '../cli/find.ts';
-import { FlagError, Flags, HelpWanted } from '../cli/flags.ts';
+import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import { stdin } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { counter, NumberError, parsed, parseInt64 } from '../text/go-numbers.ts';
-import { quote, toBytes } from '../text/quote.ts';
-import { goSpace, splitLine, trimLine, unquote } from '../cli/words.ts';
-import { del, delRequest } from './del.ts';
-import { get, getRequest } from './get.ts';
-import { put, putRequest } from './put.ts';
+import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
+import { quote, argumentToBytes } from '../text/quote.ts';
+import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/words.ts';
+import { delCommand, parseDelRequest } from './del.ts';
+import { getCommand, parseGetRequest } from './get.ts';
+import { putCommand, parsePutRequest } from './put.ts';
 
 const invalid = (text: string): CommandError => new CommandError(ExitCode.InvalidInput, text);
 
@@ -32,15 +32,15 @@ export const compareTargets: Readonly<Record<string, number>> = {
   value: CompareTarget.VALUE,
   lease: CompareTarget.LEASE,
 };
-const results: Readonly<Record<string, number>> = {
+const compareResults: Readonly<Record<string, number>> = {
   '=': CompareResult.EQUAL,
   '!=': CompareResult.NOT_EQUAL,
   '>': CompareResult.GREATER,
   '<': CompareResult.LESS,
 };
 
-const leadingSpace = new RegExp(`^[${goSpace}]+`);
-const word = new RegExp(`^[^${goSpace}]*`);
+const leadingSpace = new RegExp(`^[${goWhitespaceChars}]+`);
+const word = new RegExp(`^[^${goWhitespaceChars}]*`);
 
 /**
  * Reads a quoted word at the beginning of a text like Go's `scanf("%q")`; undefined when there is
@@ -53,15 +53,15 @@ function takeQuoted(text: string): { readonly value: string; readonly rest: stri
   const quoted = /^"[^"\\]*(?:\\.[^"\\]*)*"/s.exec(trimmed)?.[0];
   if (quoted === undefined) return undefined;
   try {
-    return { value: unquote(quoted), rest: trimmed.slice(quoted.length) };
+    return { value: unquoteWord(quoted), rest: trimmed.slice(quoted.length) };
   } catch (error) {
-    if (error instanceof NumberError) return undefined;
+    if (error instanceof NumberParseError) return undefined;
     throw error;
   }
 }
 
 /** Parses a condition `TARGET("key") OP "value"`. @throws CommandError */
-export function parseCompare(line: string): Init<Compare> {
+export function parseCompare(line: string): MessageInit<Compare> {
   const open = line.indexOf('(');
   if (open < 0) throw invalid(`malformed comparison: ${line}`);
   const target = line.slice(0, open);
@@ -77,17 +77,17 @@ export function parseCompare(line: string): Init<Compare> {
   if (value === undefined) throw malformed(key.value, op, '');
   const kind = Object.hasOwn(compareTargets, target) ? compareTargets[target] : undefined;
   if (kind === undefined) throw invalid(`malformed comparison: ${line} (unknown target ${target})`);
-  const number = parsed(
+  const number = mapNumberParseError(
     () => (kind === CompareTarget.VALUE ? 0n : parseInt64(value.value, kind === CompareTarget.LEASE ? 16 : 10)),
     () => invalid(`invalid txn compare request: ${line}`),
   );
-  const result = Object.hasOwn(results, op) ? results[op] : undefined;
+  const result = Object.hasOwn(compareResults, op) ? compareResults[op] : undefined;
   // etcdctl crashes here.
-  if (result === undefined) throw badArgs(`unknown compare operator ${quote(op)}: use =, !=, > or <`);
-  const base = { key: toBytes(key.value), result, target: kind };
+  if (result === undefined) throw badArgsError(`unknown compare operator ${quote(op)}: use =, !=, > or <`);
+  const base = { key: argumentToBytes(key.value), result, target: kind };
   switch (kind) {
     case CompareTarget.VALUE:
-      return { ...base, value: toBytes(value.value) };
+      return { ...base, value: argumentToBytes(value.value) };
     case CompareTarget.VERSION:
       return { ...base, version: counter(number) };
     case CompareTarget.CREATE:
@@ -111,34 +111,34 @@ export interface TxnInput {
 export const txnCommands: CommandSpec = {
   name: '',
   summary: '',
-  commands: [put, get, del].map((spec) => ({ ...spec, flags: (spec.flags ?? []).filter((f) => f.tsetcdOnly !== true) })),
+  commands: [putCommand, getCommand, delCommand].map((spec) => ({ ...spec, flags: (spec.flags ?? []).filter((f) => f.tsetcdOnly !== true) })),
 };
 
 /** Called with the words of a line that are ignored, as etcdctl ignores them. */
-export type OnExtraWords = (words: readonly string[]) => void;
+export type ExtraArgsHandler = (words: readonly string[]) => void;
 
 /** Parses a `put`, `get` or `del` line. @throws CommandError */
-export function parseRequest(line: string, input: TxnInput = stdin, onExtraWords?: OnExtraWords): Init<RequestOp> {
-  const words = splitLine(line);
+export function parseTxnRequestOp(line: string, input: TxnInput = stdin, onExtraWords?: ExtraArgsHandler): MessageInit<RequestOp> {
+  const words = splitLineIntoWords(line);
   if (words.length < 2) throw invalid(`invalid txn compare request: ${line}`);
-  let flags: Flags;
+  let flags: ParsedFlags;
   let name: string;
   try {
     // As on a command line, flags may come before the name, and the name may be abbreviated.
     const { path, argv } = findCommand(txnCommands, words, { program: '', globals: [] });
     name = path.spec.name;
-    flags = new Flags(path.spec.flags ?? []);
+    flags = new ParsedFlags(path.spec.flags ?? []);
     flags.parse(argv);
   } catch (error) {
-    if (error instanceof UnknownCommand || error instanceof FlagError || error instanceof HelpWanted)
+    if (error instanceof UnknownCommand || error instanceof FlagError || error instanceof HelpRequested)
       throw invalid(`invalid txn request: ${line}`);
     throw error;
   }
-  if (name !== del.name && flags.args.length > 2) onExtraWords?.(flags.args.slice(2));
-  if (name === put.name) return { requestPut: putRequest(flags, flags.args, () => input.unread()) };
-  if (name === get.name) return { requestRange: getRequest(flags, flags.args) };
-  if (name !== del.name) throw invalid(`invalid txn request: ${line}`);
-  return { requestDeleteRange: delRequest(flags, flags.args) };
+  if (name !== delCommand.name && flags.args.length > 2) onExtraWords?.(flags.args.slice(2));
+  if (name === putCommand.name) return { requestPut: parsePutRequest(flags, flags.args, () => input.unread()) };
+  if (name === getCommand.name) return { requestRange: parseGetRequest(flags, flags.args) };
+  if (name !== delCommand.name) throw invalid(`invalid txn request: ${line}`);
+  return { requestDeleteRange: parseDelRequest(flags, flags.args) };
 }
 
 /** Reads a section up to an empty line. @throws CommandError when the input ends before */
@@ -146,22 +146,22 @@ function readSection<T>(input: TxnInput, parse: (line: string) => T): T[] {
   const out: T[] = [];
   for (;;) {
     const line = input.next();
-    if (line === undefined) throw new CommandError(ExitCode.InvalidInput, 'EOF', { cause: new Hint(endsEarly) });
-    const text = trimLine(line);
+    if (line === undefined) throw new CommandError(ExitCode.InvalidInput, 'EOF', { cause: new ErrorHint(earlyEndMessage) });
+    const text = trimGoWhitespace(line);
     if (text === '') return out;
     out.push(parse(text));
   }
 }
 
-const endsEarly = 'the input ends too early: each of the three sections ends with an empty line, also the last one';
+const earlyEndMessage = 'the input ends too early: each of the three sections ends with an empty line, also the last one';
 
 /**
  * Reads the three sections of a transaction: conditions, operations if they hold, operations
  * otherwise.
  * @throws CommandError
  */
-export function readTxn(input: TxnInput, prompt: (text: string) => void = () => undefined, onExtraWords?: OnExtraWords): Init<TxnRequest> {
-  const request = (line: string): Init<RequestOp> => parseRequest(line, input, onExtraWords);
+export function readTxn(input: TxnInput, prompt: (text: string) => void = () => undefined, onExtraWords?: ExtraArgsHandler): MessageInit<TxnRequest> {
+  const request = (line: string): MessageInit<RequestOp> => parseTxnRequestOp(line, input, onExtraWords);
   prompt('compares:');
   const compare = readSection(input, parseCompare);
   prompt('success requests (get, put, del):');

@@ -1,36 +1,36 @@
 import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
-import type { Init } from '../../api/proto-io.ts';
-import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs } from '../process/exit.ts';
-import { stdin, stdout } from '../process/output.ts';
-import { printable } from '../text/quote.ts';
-import { reportExtraWords } from './keys.ts';
+import { badArgsError } from '../process/exit.ts';
+import { stdin, writeStdout } from '../process/output.ts';
+import { quoteIfUnprintable } from '../text/quote.ts';
+import { reportExtraArgs } from './keys.ts';
 import { readTxn } from './txn-syntax.ts';
 
 /** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */
-async function readRequest(inv: Invocation): Promise<Init<TxnRequest>> {
+async function readRequest(inv: CommandInvocation): Promise<MessageInit<TxnRequest>> {
   const interactive = inv.flags.bool('interactive');
   if (interactive && inv.isTsetcd && process.stdin.isTTY === true && process.stdout.isTTY === true)
     return (await import('./txn-prompt.ts')).promptForTxn(inv);
   const prompt = (text: string): void => {
-    if (interactive) stdout(`${text}\n`);
+    if (interactive) writeStdout(`${text}\n`);
   };
-  return readTxn(stdin, prompt, (words) => reportExtraWords(inv, words));
+  return readTxn(stdin, prompt, (words) => reportExtraArgs(inv, words));
 }
 
 /** The ranges that either branch deletes, as text; single keys are left out. */
-function deletedRanges({ success = [], failure = [] }: Init<TxnRequest>): string[] {
+function deletedRanges({ success = [], failure = [] }: MessageInit<TxnRequest>): string[] {
   return [...success, ...failure].flatMap(({ requestDeleteRange }) => {
     const { key = new Uint8Array(0), rangeEnd = new Uint8Array(0) } = requestDeleteRange ?? {};
-    return rangeEnd.length === 0 ? [] : [`[${printable(key)}, ${printable(rangeEnd)})`];
+    return rangeEnd.length === 0 ? [] : [`[${quoteIfUnprintable(key)}, ${quoteIfUnprintable(rangeEnd)})`];
   });
 }
 
-export const txn: CommandSpec = {
+export const txnCommand: CommandSpec = {
   name: 'txn',
   args: '',
   group: 'Key-value commands',
@@ -47,14 +47,14 @@ export const txn: CommandSpec = {
     },
     { command: 'txn --interactive', about: 'the same with prompts' },
   ],
-  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...guardFlags, ...outputFlags],
+  flags: [{ name: 'interactive', short: 'i', type: 'bool', usage: 'prompt for each section' }, ...confirmationFlags, ...outputFlags],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('txn command does not accept argument');
+    if (inv.args.length > 0) throw badArgsError('txn command does not accept argument');
     const request = await readRequest(inv);
     const items = deletedRanges(request);
-    const look = (): Promise<Outlook> =>
+    const look = (): Promise<ActionPreview> =>
       Promise.resolve({ deed: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`, items });
-    if (!(await mayProceed(inv, look, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
+    if (!(await confirmWithPreview(inv, look, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
     inv.print('txn', await inv.call(KV.txn, request));
   },
 };

@@ -3,13 +3,13 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import type { Watcher } from '../../client/watch.ts';
-import { rpcFailure } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { timerMsMax } from '../process/signals.ts';
-import { quote, toBytes } from '../text/quote.ts';
+import { quote, argumentToBytes } from '../text/quote.ts';
 
-export const wait: CommandSpec = {
+export const waitCommand: CommandSpec = {
   name: 'wait',
   args: '<key>',
   group: 'Key-value commands',
@@ -31,10 +31,10 @@ export const wait: CommandSpec = {
   async run(inv) {
     const { flags } = inv;
     const [name] = inv.args;
-    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgs('wait command needs one key');
-    if (flags.bool('deleted') && flags.given('value')) throw badArgs('--deleted and --value cannot be given together');
-    const key = toBytes(name);
-    const value = flags.given('value') ? toBytes(flags.string('value')) : undefined;
+    if (inv.args.length !== 1 || name === undefined || name === '') throw badArgsError('wait command needs one key');
+    if (flags.bool('deleted') && flags.given('value')) throw badArgsError('--deleted and --value cannot be given together');
+    const key = argumentToBytes(name);
+    const value = flags.given('value') ? argumentToBytes(flags.string('value')) : undefined;
     const isSo = (kv: KeyValue | undefined): boolean => {
       if (flags.bool('deleted')) return kv === undefined;
       return kv !== undefined && (value === undefined || equalBytes(kv.value, value));
@@ -59,7 +59,7 @@ export const wait: CommandSpec = {
           break;
         } catch (error) {
           // The history was compacted while the connection was away: look at the key again.
-          if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw rpcFailure(error);
+          if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw rpcErrorToCommandError(error);
         }
       }
     } finally {

@@ -1,10 +1,10 @@
 /** Parses a `watch` line: the key, the range end, and the command to run for each event. */
-import { badArgs } from '../process/exit.ts';
-import type { Flags } from '../cli/flags.ts';
-import { quote, toBytes } from '../text/quote.ts';
+import { badArgsError } from '../process/exit.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import { quote, argumentToBytes } from '../text/quote.ts';
 import { type KeyRange, prefixRange } from './keys.ts';
 
-export interface WatchLine {
+export interface WatchArgs {
   /** Key and range end. */
   readonly args: readonly string[];
   /** The command to run; empty for none. */
@@ -17,22 +17,22 @@ export interface WatchLine {
  * @param argsBeforeDash  from the parsed flags; -1 without `--`
  * @throws CommandError
  */
-export function watchLine(
+export function parseWatchArgs(
   args: readonly string[],
   argsBeforeDash: number,
   env: { key: string; rangeEnd: string },
   dashGiven: boolean,
-): WatchLine {
+): WatchArgs {
   if (env.rangeEnd !== '' && env.key === '')
-    throw badArgs(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${quote(env.rangeEnd)}`);
+    throw badArgsError(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${quote(env.rangeEnd)}`);
   const before = argsBeforeDash < 0 ? args : args.slice(0, argsBeforeDash);
   const exec = argsBeforeDash < 0 ? [] : args.slice(argsBeforeDash);
-  if (dashGiven && exec.length === 0) throw badArgs('bad number of arguments (found separator --, but no commands)');
+  if (dashGiven && exec.length === 0) throw badArgsError('bad number of arguments (found separator --, but no commands)');
   if (env.key !== '') {
-    if (before.length > 0) throw badArgs('bad number of arguments (found conflicting environment key)');
+    if (before.length > 0) throw badArgsError('bad number of arguments (found conflicting environment key)');
     return { args: env.rangeEnd === '' ? [env.key] : [env.key, env.rangeEnd], exec };
   }
-  if (before.length < 1 || before.length > 2) throw badArgs('bad number of arguments');
+  if (before.length < 1 || before.length > 2) throw badArgsError('bad number of arguments');
   return { args: before, exec };
 }
 
@@ -41,24 +41,24 @@ export function watchLine(
  * are found only when the range is created.
  * @throws CommandError for mistakes that end the whole program
  */
-export function interactiveWatchLine(
+export function parseInteractiveWatchArgs(
   args: readonly string[],
   argsBeforeDash: number,
   env: { key: string; rangeEnd: string },
   dashGiven: boolean,
-): WatchLine {
-  if (!dashGiven || args.length === argsBeforeDash || argsBeforeDash < 0) return watchLine(args, argsBeforeDash, env, dashGiven);
+): WatchArgs {
+  if (!dashGiven || args.length === argsBeforeDash || argsBeforeDash < 0) return parseWatchArgs(args, argsBeforeDash, env, dashGiven);
   const names = [env.key, env.rangeEnd].filter((n) => n !== '');
   return { args: [...names, ...args.slice(0, argsBeforeDash)], exec: args.slice(argsBeforeDash) };
 }
 
 /** @throws CommandError */
-export function watchRange(flags: Flags, args: readonly string[]): KeyRange {
-  if (args.length < 1 || args.length > 2) throw badArgs('bad number of arguments');
-  const key = toBytes(args[0] ?? '');
+export function parseWatchRange(flags: ParsedFlags, args: readonly string[]): KeyRange {
+  if (args.length < 1 || args.length > 2) throw badArgsError('bad number of arguments');
+  const key = argumentToBytes(args[0] ?? '');
   if (args.length === 2) {
-    if (flags.bool('prefix')) throw badArgs('`range_end` and `--prefix` are mutually exclusive');
-    return { key, rangeEnd: toBytes(args[1] ?? '') };
+    if (flags.bool('prefix')) throw badArgsError('`range_end` and `--prefix` are mutually exclusive');
+    return { key, rangeEnd: argumentToBytes(args[1] ?? '') };
   }
   return flags.bool('prefix') ? prefixRange(key) : { key, rangeEnd: new Uint8Array(0) };
 }

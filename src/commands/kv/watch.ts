@@ -2,25 +2,25 @@ import type { Event } from '../../api/gen/mvccpb.ts';
 import type { WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { EtcdError, WatchCanceledError } from '../../client/errors.ts';
 import { WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
-import { runCommand } from '../process/child.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { FlagError, Flags, HelpWanted } from '../cli/flags.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { stopSignal } from '../process/signals.ts';
-import { rpcText } from '../cli/rpc-failure.ts';
+import { runChildCommand } from '../process/child.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { createStopSignal } from '../process/signals.ts';
+import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { byteLines } from '../text/lines.ts';
-import { fromBytes, printable, quote, toBytes } from '../text/quote.ts';
-import { splitLine, trimLine } from '../cli/words.ts';
+import { splitByteLines } from '../text/lines.ts';
+import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../text/quote.ts';
+import { splitLineIntoWords, trimGoWhitespace } from '../cli/words.ts';
 import type { Printer } from '../printers/printer.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import { timeText, WrittenAsker } from './known-times.ts';
-import { interactiveWatchLine, watchLine, watchRange, type WatchLine } from './watch-request.ts';
+import { formatIsoTime, RevisionInfoFetcher } from './known-times.ts';
+import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
-async function runFor(event: Event, revision: number, exec: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
-  const failure = await runCommand(exec, {
+async function execForEvent(event: Event, revision: number, exec: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {
+  const failure = await runChildCommand(exec, {
     ...env,
     ETCD_WATCH_REVISION: String(revision),
     ETCD_WATCH_EVENT_TYPE: quote(event.type === 1 ? 'DELETE' : 'PUT'),
@@ -28,45 +28,45 @@ async function runFor(event: Event, revision: number, exec: readonly string[], e
     ETCD_WATCH_VALUE: quote(event.kv?.value ?? new Uint8Array(0)),
   });
   if (failure === undefined) return;
-  stderr(`command [${exec.map((w) => quote(w)).join(' ')}] error (${failure.message})\n`);
+  writeStderr(`command [${exec.map((w) => quote(w)).join(' ')}] error (${failure.message})\n`);
   throw new CommandError(ExitCode.Error, '');
 }
 
 /** How events are handled. */
-interface Taker {
+interface EventHandling {
   readonly printer: Printer;
   /** The command to run for each event. */
   readonly exec: readonly string[];
   readonly env: NodeJS.ProcessEnv;
   /** With `--times`: tells when an event was written and by which user. */
-  readonly asker?: WrittenAsker | undefined;
+  readonly asker?: RevisionInfoFetcher | undefined;
 }
 
-async function show({ printer, exec, env, asker }: Taker, batch: WatchBatch): Promise<void> {
+async function handleBatch({ printer, exec, env, asker }: EventHandling, batch: WatchBatch): Promise<void> {
   const response: WatchResponse = batch.raw;
   if (batch.events.length === 0) {
-    stdout(`progress notify: ${batch.revision}\n`);
+    writeStdout(`progress notify: ${batch.revision}\n`);
     return;
   }
   if (asker === undefined) printer.print('watch', response);
   else
     for await (const [event, line] of withTimes(asker, batch.events)) {
-      stdout(`${line}\n`);
+      writeStdout(`${line}\n`);
       printer.print('watch', { ...response, events: [event] });
     }
-  if (exec.length > 0) for (const event of batch.events) await runFor(event, batch.revision, exec, env);
+  if (exec.length > 0) for (const event of batch.events) await execForEvent(event, batch.revision, exec, env);
 }
 
 /** Number of events whose times are asked for at once, so that the output keeps up with the writes. */
-const eventsAsked = 100;
+const timeLookupBatchSize = 100;
 
 /** Yields each event with the line before it. Events of one revision need only one question. */
-async function* withTimes(asker: WrittenAsker, events: readonly Event[]): AsyncGenerator<readonly [Event, string], void> {
+async function* withTimes(asker: RevisionInfoFetcher, events: readonly Event[]): AsyncGenerator<readonly [Event, string], void> {
   let revision: number | undefined;
   let line = Promise.resolve('');
-  for (let i = 0; i < events.length; i += eventsAsked) {
-    const asked = events.slice(i, i + eventsAsked).map(async (event) => {
-      if (event.kv?.modRevision !== revision) line = timeLine(asker, event);
+  for (let i = 0; i < events.length; i += timeLookupBatchSize) {
+    const asked = events.slice(i, i + timeLookupBatchSize).map(async (event) => {
+      if (event.kv?.modRevision !== revision) line = fetchTimeLine(asker, event);
       revision = event.kv?.modRevision;
       return [event, await line] as const;
     });
@@ -74,25 +74,25 @@ async function* withTimes(asker: WrittenAsker, events: readonly Event[]): AsyncG
   }
 }
 
-async function timeLine(asker: WrittenAsker, { kv }: Event): Promise<string> {
+async function fetchTimeLine(asker: RevisionInfoFetcher, { kv }: Event): Promise<string> {
   const revision = kv?.modRevision ?? 0;
   const written = (await asker.ask(kv?.key ?? new Uint8Array(0), [revision])).get(revision);
-  const time = written?.time === undefined ? 'time unknown' : timeText(written.time);
+  const time = written?.time === undefined ? 'time unknown' : formatIsoTime(written.time);
   const user = written?.user ?? '';
-  return `# revision ${revision}, ${time}${user === '' ? '' : `, ${printable(toBytes(user))}`}`;
+  return `# revision ${revision}, ${time}${user === '' ? '' : `, ${quoteIfUnprintable(argumentToBytes(user))}`}`;
 }
 
 /**
  * Opens watches that end when their member loses the leader. Otherwise they would stay silent, as
  * if nothing changed.
  */
-async function watchesOf(inv: Invocation): Promise<WatchClient> {
+async function openWatchClient(inv: CommandInvocation): Promise<WatchClient> {
   return new WatchClient((await inv.client()).connection, { metadata: { hasleader: 'true' } });
 }
 
-function open(watches: WatchClient, flags: Flags, line: WatchLine): Watcher {
+function openWatcher(watches: WatchClient, flags: ParsedFlags, line: WatchArgs): Watcher {
   return watches.watch({
-    ...watchRange(flags, line.args),
+    ...parseWatchRange(flags, line.args),
     startRevision: flags.int('rev'),
     prevKv: flags.bool('prev-kv'),
     progressNotify: flags.bool('progress-notify'),
@@ -100,19 +100,19 @@ function open(watches: WatchClient, flags: Flags, line: WatchLine): Watcher {
 }
 
 /** When a watch should end. */
-interface Enough {
+interface WatchLimit {
   /** Number of events; 0 for no limit. */
   readonly count: number;
   /** Time in milliseconds; 0 for no limit. */
   readonly forMs: number;
 }
 
-function enoughOf(flags: Flags): Enough {
+function parseWatchLimit(flags: ParsedFlags): WatchLimit {
   return { count: flags.has('count') ? flags.int('count') : 0, forMs: flags.has('for') ? flags.duration('for') : 0 };
 }
 
 /** The first events of a batch. Events of one revision are never separated. */
-function beginning(batch: WatchBatch, count: number): WatchBatch {
+function truncateBatch(batch: WatchBatch, count: number): WatchBatch {
   const last = batch.events[count - 1]?.kv?.modRevision;
   const end = last === undefined ? -1 : batch.events.findIndex(({ kv }) => (kv?.modRevision ?? 0) > last);
   if (end < 0) return batch;
@@ -121,7 +121,7 @@ function beginning(batch: WatchBatch, count: number): WatchBatch {
 }
 
 /** Shows events until the limit is reached. It is an error if the watch ends earlier. */
-async function follow(inv: Invocation, watcher: Watcher, taker: Taker, enough: Enough = { count: 0, forMs: 0 }): Promise<number> {
+async function followWatch(inv: CommandInvocation, watcher: Watcher, taker: EventHandling, enough: WatchLimit = { count: 0, forMs: 0 }): Promise<number> {
   let left = enough.count;
   let late = false;
   const timer =
@@ -132,11 +132,11 @@ async function follow(inv: Invocation, watcher: Watcher, taker: Taker, enough: E
           watcher.cancel();
         }, enough.forMs);
   // In a shell, Ctrl-C ends the watch, not the shell.
-  const stop = inv.program.shell === undefined ? undefined : stopSignal();
+  const stop = inv.program.shell === undefined ? undefined : createStopSignal();
   stop?.addEventListener('abort', () => watcher.cancel());
   try {
     for await (const batch of watcher) {
-      await show(taker, enough.count > 0 ? beginning(batch, left) : batch);
+      await handleBatch(taker, enough.count > 0 ? truncateBatch(batch, left) : batch);
       if (enough.count > 0 && (left -= batch.events.length) <= 0) {
         watcher.cancel();
         return 0;
@@ -144,10 +144,10 @@ async function follow(inv: Invocation, watcher: Watcher, taker: Taker, enough: E
     }
   } catch (error) {
     if (error instanceof WatchCanceledError) {
-      stderr(`watch was canceled (${error.message})\n`);
+      writeStderr(`watch was canceled (${error.message})\n`);
       const last = watcher.canceledBy;
       if (last !== undefined) taker.printer.print('watch', { ...last, cancelReason: error.compactRevision === 0 ? last.cancelReason : '' });
-    } else if (error instanceof EtcdError) stderr(`watch was canceled (${rpcText(error)})\n`);
+    } else if (error instanceof EtcdError) writeStderr(`watch was canceled (${formatRpcError(error)})\n`);
     else throw error;
   } finally {
     clearTimeout(timer);
@@ -162,19 +162,19 @@ function namesOf(env: NodeJS.ProcessEnv): { readonly key: string; readonly range
 }
 
 /** Reads commands from standard input while watches are running. */
-async function interactive(inv: Invocation, env: NodeJS.ProcessEnv): Promise<number> {
-  const watches = await watchesOf(inv);
+async function runInteractiveWatch(inv: CommandInvocation, env: NodeJS.ProcessEnv): Promise<number> {
+  const watches = await openWatchClient(inv);
   const printer = await inv.printer();
   let failed: ((error: unknown) => void) | undefined;
   const failure = new Promise<never>((_, reject) => (failed = reject));
   failure.catch(() => undefined);
   const names = namesOf(env);
-  const flagSpecs = (watch.flags ?? []).filter((f) => f.tsetcdOnly !== true);
+  const flagSpecs = (watchCommand.flags ?? []).filter((f) => f.tsetcdOnly !== true);
   const one = async (text: string): Promise<void> => {
-    const words = splitLine(trimLine(text));
+    const words = splitLineIntoWords(trimGoWhitespace(text));
     const [name] = words;
     if (name === undefined || (name !== 'watch' && name !== 'progress')) {
-      stderr(
+      writeStderr(
         name === undefined ? `Invalid command: ${text} (watch and progress supported)\n` : `Invalid command ${text} (only support watch)\n`,
       );
       return;
@@ -183,41 +183,41 @@ async function interactive(inv: Invocation, env: NodeJS.ProcessEnv): Promise<num
       watches.requestProgress();
       return;
     }
-    const flags = new Flags(flagSpecs);
+    const flags = new ParsedFlags(flagSpecs);
     try {
       flags.parse(words.slice(1));
     } catch (error) {
-      if (error instanceof HelpWanted) throw badArgs('pflag: help requested');
-      if (error instanceof FlagError) throw badArgs(error.message);
+      if (error instanceof HelpRequested) throw badArgsError('pflag: help requested');
+      if (error instanceof FlagError) throw badArgsError(error.message);
       throw error;
     }
     const dash = words.includes('--');
     if (words.length < 2 && names.key === '') {
-      stderr(`Invalid command ${text} (command type or key is not provided)\n`);
+      writeStderr(`Invalid command ${text} (command type or key is not provided)\n`);
       return;
     }
     let watcher: Watcher;
-    const line = interactiveWatchLine(flags.args, flags.argsBeforeDash, names, dash);
+    const line = parseInteractiveWatchArgs(flags.args, flags.argsBeforeDash, names, dash);
     try {
-      watcher = open(watches, flags, line);
+      watcher = openWatcher(watches, flags, line);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      stderr(`Invalid command ${text} (${error.message})\n`);
+      writeStderr(`Invalid command ${text} (${error.message})\n`);
       return;
     }
-    follow(inv, watcher, { printer, exec: line.exec, env }).catch((error: unknown) => {
+    followWatch(inv, watcher, { printer, exec: line.exec, env }).catch((error: unknown) => {
       if (!(error instanceof CommandError && error.exit === ExitCode.Interrupted)) failed?.(error);
     });
   };
   const read = (async (): Promise<never> => {
     // The terminal itself handles editing, echo and Ctrl-C.
-    for await (const line of byteLines(process.stdin)) await one(fromBytes(line).replace(/\r$/, ''));
+    for await (const line of splitByteLines(process.stdin)) await one(bytesToArgument(line).replace(/\r$/, ''));
     throw new CommandError(ExitCode.InvalidInput, 'error reading watch request line: EOF');
   })();
   return Promise.race([read, failure]);
 }
 
-export const watch: CommandSpec = {
+export const watchCommand: CommandSpec = {
   name: 'watch',
   args: '[key] [range_end] [-- command [args...]]',
   group: 'Key-value commands',
@@ -250,19 +250,19 @@ export const watch: CommandSpec = {
   complete: ['keys', 'keys'],
   async run(inv) {
     const env = inv.program.env;
-    if (inv.flags.bool('interactive')) return interactive(inv, env);
+    if (inv.flags.bool('interactive')) return runInteractiveWatch(inv, env);
     const names = namesOf(env);
-    const line = watchLine(inv.args, inv.flags.argsBeforeDash, names, inv.flags.argsBeforeDash >= 0);
+    const line = parseWatchArgs(inv.args, inv.flags.argsBeforeDash, names, inv.flags.argsBeforeDash >= 0);
     // Check the arguments before asking for a password.
-    watchRange(inv.flags, line.args);
+    parseWatchRange(inv.flags, line.args);
     if (inv.showsHints && line.args.length === 1 && (inv.flags.bool('prefix') ? /\*$/ : /[/*]$/).test(line.args[0] ?? ''))
-      stderr('hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n');
-    const watches = await watchesOf(inv);
+      writeStderr('hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n');
+    const watches = await openWatchClient(inv);
     const printer = await inv.printer();
     const times = inv.flags.has('times') && inv.flags.bool('times');
-    if (times && printer.format !== 'simple') throw badArgs('--times is only for `--write-out=simple`');
-    const asker = times ? new WrittenAsker(inv) : undefined;
+    if (times && printer.format !== 'simple') throw badArgsError('--times is only for `--write-out=simple`');
+    const asker = times ? new RevisionInfoFetcher(inv) : undefined;
     const taker = { printer, exec: line.exec, env, asker };
-    return follow(inv, open(watches, inv.flags, line), taker, enoughOf(inv.flags)).finally(() => asker?.close());
+    return followWatch(inv, openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags)).finally(() => asker?.close());
   },
 };

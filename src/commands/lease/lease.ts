@@ -1,25 +1,25 @@
 import { Lease } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { EtcdError, LeaseExpiredError } from '../../client/errors.ts';
-import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stdout } from '../process/output.ts';
+import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
-import { rpcFailure, rpcText } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { hex16 } from '../printers/simple.ts';
-import { printable } from '../text/quote.ts';
-import { counter, parsed, parseInt64, parseSeconds } from '../text/go-numbers.ts';
+import { formatPaddedHexId } from '../printers/simple.ts';
+import { quoteIfUnprintable } from '../text/quote.ts';
+import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../text/go-numbers.ts';
 
 /** Maximum number of keys that are named before they are deleted. */
 const shownMax = 20;
 
 /** @throws CommandError */
-export function leaseIdOf(text: string): bigint {
-  return parsed(
+export function parseLeaseId(text: string): bigint {
+  return mapNumberParseError(
     () => parseInt64(text, 16),
-    (why) => badArgs(`bad lease ID arg (${why}), expecting ID in Hex`),
+    (why) => badArgsError(`bad lease ID arg (${why}), expecting ID in Hex`),
   );
 }
 
@@ -27,7 +27,7 @@ export function leaseIdOf(text: string): bigint {
  * Logs in, then makes a call whose error says what was attempted. A refused login is reported
  * separately.
  */
-async function tried<T>(inv: Invocation, what: string, call: () => Promise<T>): Promise<T> {
+async function callWithErrorContext<T>(inv: CommandInvocation, what: string, call: () => Promise<T>): Promise<T> {
   await inv.client();
   try {
     return await call();
@@ -49,11 +49,11 @@ const grant: CommandSpec = {
   ],
   async run(inv) {
     const text = inv.onlyArg('lease grant command needs TTL argument');
-    const ttl = parsed(
+    const ttl = mapNumberParseError(
       () => (inv.isTsetcd && /^[\d.]+[nuµmsh]/.test(text) ? parseSeconds(text) : parseInt64(text, 10)),
-      (why) => badArgs(`bad TTL (${why})`),
+      (why) => badArgsError(`bad TTL (${why})`),
     );
-    inv.print('grant', await tried(inv, 'grant', () => inv.call(Lease.leaseGrant, { TTL: counter(ttl) })));
+    inv.print('grant', await callWithErrorContext(inv, 'grant', () => inv.call(Lease.leaseGrant, { TTL: counter(ttl) })));
   },
 };
 
@@ -66,18 +66,18 @@ const revoke: CommandSpec = {
     { command: 'lease revoke 694d81417acd4754', about: 'ends the lease' },
     { command: 'lease revoke 694d81417acd4754 --dry-run', about: 'only shows which keys would go' },
   ],
-  flags: [...guardFlags],
+  flags: [...confirmationFlags],
   complete: ['leases'],
   async run(inv) {
     const text = inv.onlyArg('lease revoke command needs 1 argument');
-    const id = leaseIdOf(text);
-    const look = async (): Promise<Outlook> => {
+    const id = parseLeaseId(text);
+    const look = async (): Promise<ActionPreview> => {
       const { keys } = await inv.call(Lease.leaseTimeToLive, { ID: id, keys: true });
-      const deed = `end lease ${hex16(id)} and delete its ${keys.length} keys`;
-      return { deed, items: keys.slice(0, shownMax).map(printable), more: Math.max(0, keys.length - shownMax) };
+      const deed = `end lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
+      return { deed, items: keys.slice(0, shownMax).map(quoteIfUnprintable), more: Math.max(0, keys.length - shownMax) };
     };
-    if (!(await mayProceed(inv, look))) return;
-    inv.print('revoke', { id, response: await tried(inv, 'revoke', () => inv.call(Lease.leaseRevoke, { ID: id })) });
+    if (!(await confirmWithPreview(inv, look))) return;
+    inv.print('revoke', { id, response: await callWithErrorContext(inv, 'revoke', () => inv.call(Lease.leaseRevoke, { ID: id })) });
   },
 };
 
@@ -95,7 +95,7 @@ const timeToLive: CommandSpec = {
   async run(inv) {
     const text = inv.onlyArg('lease timetolive command needs lease ID as argument');
     const keys = inv.flags.bool('keys');
-    const response = await inv.call(Lease.leaseTimeToLive, { ID: leaseIdOf(text), keys }, { exit: ExitCode.BadConnection });
+    const response = await inv.call(Lease.leaseTimeToLive, { ID: parseLeaseId(text), keys }, { exit: ExitCode.BadConnection });
     inv.print('timeToLive', { response, keys });
   },
 };
@@ -114,13 +114,13 @@ const list: CommandSpec = {
   },
 };
 
-async function renewOnce(inv: Invocation, id: bigint): Promise<void> {
+async function renewOnce(inv: CommandInvocation, id: bigint): Promise<void> {
   const client = await inv.client();
   try {
     inv.print('keepAlive', await client.keepLeaseOnce(id, { timeoutMs: inv.commandTimeoutMs }));
   } catch (error) {
     if (error instanceof LeaseExpiredError) throw new CommandError(ExitCode.BadConnection, errors.leaseNotFound.message);
-    throw rpcFailure(error, ExitCode.BadConnection);
+    throw rpcErrorToCommandError(error, ExitCode.BadConnection);
   }
 }
 
@@ -137,7 +137,7 @@ const keepAlive: CommandSpec = {
   complete: ['leases'],
   async run(inv) {
     const text = inv.onlyArg('lease keep-alive command needs lease ID as argument');
-    const id = leaseIdOf(text);
+    const id = parseLeaseId(text);
     if (inv.flags.bool('once')) return renewOnce(inv, id);
     exitOnHangup();
     const client = await inv.client();
@@ -146,13 +146,13 @@ const keepAlive: CommandSpec = {
     kept.onRenewed = (r) => inv.print('keepAlive', r);
     await new Promise<void>((resolve, reject) => {
       kept.onLost = (error) =>
-        error.cause instanceof EtcdError ? reject(new CommandError(ExitCode.BadConnection, rpcText(error.cause))) : resolve();
+        error.cause instanceof EtcdError ? reject(new CommandError(ExitCode.BadConnection, formatRpcError(error.cause))) : resolve();
     });
-    if ((await inv.printer()).format === 'simple') stdout(`lease ${hex16(id)} expired or revoked.\n`);
+    if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
   },
 };
 
-export const lease: CommandSpec = {
+export const leaseCommand: CommandSpec = {
   name: 'lease',
   group: 'Key-value commands',
   summary: 'Make, renew, list and end leases',

@@ -1,14 +1,14 @@
 /** Prints the changes that `history` and `diff` find, in the formats that all commands share. */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { type Cell, usualColumns, valueCells } from './columns.ts';
-import { type JsonStyle, styleOf } from './json.ts';
+import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
+import { type JsonStyle, jsonStyleFromOptions } from './json.ts';
 import type { Printer } from './printer.ts';
 
 /** Rows that are printed as one table, since all are needed for the widths of its columns. */
 const rowsAtOnce = 1000;
 
-export interface Change {
+export interface PrintableChange {
   /** The change as one line of JSON. */
   json(): string;
   /** Its rows in a table: the cells of `titles`, followed by the columns of a pair. */
@@ -16,25 +16,25 @@ export interface Change {
 }
 
 export interface ChangeSink {
-  add(change: Change): void;
+  add(change: PrintableChange): void;
   end(): void;
 }
 
 /** Whether the command prints its own text for people, since no format or columns were chosen. */
-export const isPlain = ({ format, options }: Printer): boolean => format === 'simple' && options.pairColumns === undefined;
+export const usesDefaultFormat = ({ format, options }: Printer): boolean => format === 'simple' && options.pairColumns === undefined;
 
 /** The style of a change's JSON. Expressions always work on text, as they do for `get`. */
-export const jsonStyleOf = ({ format, options }: Printer): JsonStyle => styleOf({ ...options, utf8: options.utf8 || format.includes('=') });
+export const changeJsonStyle = ({ format, options }: Printer): JsonStyle => jsonStyleFromOptions({ ...options, utf8: options.utf8 || format.includes('=') });
 
 /** @throws CommandError if the format cannot show changes */
-export function changeSink(printer: Printer, titles: readonly string[]): ChangeSink {
+export function createChangeSink(printer: Printer, titles: readonly string[]): ChangeSink {
   const { format, options } = printer;
   if (printer.supports('document')) return { add: (change) => printer.print('document', change.json()), end: () => undefined };
   if (!printer.supports('rows')) throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
-  const columns = options.pairColumns ?? usualColumns;
+  const columns = options.pairColumns ?? defaultColumns;
   const header = [...titles, ...columns.map(({ name, title }) => (format === 'csv' ? name : title))];
-  const shown = valueCells(options.decode);
-  const rows: Cell[][] = [];
+  const shown = createValueCellFormatter(options.decode);
+  const rows: TableCell[][] = [];
   let isContinued = false;
   const flush = (): void => {
     if (rows.length > 0 || !isContinued) printer.print('rows', { header, rows: rows.splice(0), isContinued });

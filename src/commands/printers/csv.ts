@@ -5,12 +5,12 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../base/bytes.ts';
-import { Collected } from '../process/output.ts';
-import { type Cell, usualColumns, valueCells } from './columns.ts';
-import { atOnce, type Format, type RangeSink } from './kinds.ts';
-import { type DrawRows, lists } from './lists.ts';
+import { BufferedStdout } from '../process/output.ts';
+import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
+import { wholeRangePrinter, type OutputFormat, type RangeSink } from './kinds.ts';
+import { type RowPrinter, createListFormat } from './lists.ts';
 import type { PrintOptions } from './printer.ts';
-import { hex16 } from './simple.ts';
+import { formatPaddedHexId } from './simple.ts';
 
 /**
  * Spreadsheets ignore spaces before the sign, and some also accept the full-width signs of East
@@ -19,7 +19,7 @@ import { hex16 } from './simple.ts';
 const escaped = /^(?:'|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
 const number = /^[-+]?\d+(?:\.\d+)?$/;
 
-export function csvCell(cell: Cell): string {
+export function formatCsvCell(cell: TableCell): string {
   if (typeof cell !== 'string' && (!isUtf8(cell) || cell.includes(0))) return `base64:${Buffer.from(cell).toString('base64')}`;
   const text = typeof cell === 'string' ? cell : utf8Text(cell);
   const safe = escaped.test(text) && !number.test(text) ? `'${text}` : text;
@@ -27,13 +27,13 @@ export function csvCell(cell: Cell): string {
   return /[",;\t\r\n]|^\s|\s$/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }
 
-export function csvFormat(options: PrintOptions): Format {
-  const write = (out: Collected, cells: readonly Cell[]): void => out.text(`${cells.map(csvCell).join(',')}\n`);
-  const columns = options.pairColumns ?? usualColumns;
+export function csvFormat(options: PrintOptions): OutputFormat {
+  const write = (out: BufferedStdout, cells: readonly TableCell[]): void => out.text(`${cells.map(formatCsvCell).join(',')}\n`);
+  const columns = options.pairColumns ?? defaultColumns;
   const names = columns.map(({ name }) => name);
-  const shown = valueCells(options.decode);
+  const shown = createValueCellFormatter(options.decode);
   const range = (): RangeSink => {
-    const out = new Collected();
+    const out = new BufferedStdout();
     write(out, names);
     return {
       pairs: (kvs) => {
@@ -47,22 +47,22 @@ export function csvFormat(options: PrintOptions): Format {
       end: () => out.flush(),
     };
   };
-  const list: DrawRows = (header, rows, isContinued = false) => {
-    const out = new Collected();
+  const list: RowPrinter = (header, rows, isContinued = false) => {
+    const out = new BufferedStdout();
     for (const row of isContinued ? rows : [header, ...rows]) write(out, row);
     out.flush();
   };
   let begun = false;
   return {
-    ...lists(list, { ...options, exact: true }),
+    ...createListFormat(list, { ...options, exact: true }),
     timeToLive: ({ response: r }) => {
-      const lease = [hex16(r.ID), String(r.grantedTTL), String(r.TTL)];
+      const lease = [formatPaddedHexId(r.ID), String(r.grantedTTL), String(r.TTL)];
       list(['lease', 'granted', 'remaining', 'key'], r.keys.length === 0 ? [[...lease, '']] : r.keys.map((key) => [...lease, key]));
     },
     range,
-    get: atOnce(range),
+    get: wholeRangePrinter(range),
     watch: ({ events }) => {
-      const out = new Collected();
+      const out = new BufferedStdout();
       if (!begun) write(out, ['event', ...names]);
       begun = true;
       for (const { type, kv } of events)

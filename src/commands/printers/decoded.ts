@@ -1,17 +1,17 @@
 /** Replaces values by their decoded form, for formats that print bytes. */
 import type { DeleteRangeResponse, PutResponse, RangeResponse, ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import type { Event, KeyValue } from '../../api/gen/mvccpb.ts';
-import type { Decoded } from '../../decode/values.ts';
-import type { Format } from './kinds.ts';
+import type { DecodedValue } from '../../decode/values.ts';
+import type { OutputFormat } from './kinds.ts';
 
-type Show = (value: Uint8Array) => Decoded | undefined;
+type Show = (value: Uint8Array) => DecodedValue | undefined;
 
 /** The decoded value on one line; text is kept unchanged. */
-export function lineOf(decoded: Decoded): string {
+export function formatDecodedLine(decoded: DecodedValue): string {
   return decoded.form === 'text' || decoded.form === 'yaml' ? decoded.text() : decoded.json();
 }
 
-export function withDecoded(format: Format, show: Show, textOf: (decoded: Decoded) => string): Format {
+export function withDecodedValues(format: OutputFormat, show: Show, textOf: (decoded: DecodedValue) => string): OutputFormat {
   const pair = (kv: KeyValue): KeyValue => {
     const decoded = show(kv.value);
     return decoded === undefined ? kv : { ...kv, value: Buffer.from(textOf(decoded), 'utf8') };

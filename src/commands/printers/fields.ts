@@ -9,19 +9,19 @@ import {
 } from '../../api/gen/etcdserverpb.ts';
 import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { Collected } from '../process/output.ts';
+import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { quote } from '../text/quote.ts';
-import { hex16, hexId } from './simple.ts';
-import type { Format } from './kinds.ts';
+import { formatPaddedHexId, formatUnpaddedHexId } from './simple.ts';
+import type { OutputFormat } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
-export function fieldsFormat(options: PrintOptions): Format {
-  const out = new Collected();
+export function fieldsFormat(options: PrintOptions): OutputFormat {
+  const out = new BufferedStdout();
   const field = (name: string, value: unknown): void => out.text(`"${name}" : ${String(value)}\n`);
   const text = (name: string, value: Uint8Array | string): void => field(name, quote(value));
-  const id = (name: string, value: bigint): void => field(name, options.hex ? hexId(value) : value);
-  const leaseId = (name: string, value: bigint): void => field(name, options.hex ? hex16(value) : value);
+  const id = (name: string, value: bigint): void => field(name, options.hex ? formatUnpaddedHexId(value) : value);
+  const leaseId = (name: string, value: bigint): void => field(name, options.hex ? formatPaddedHexId(value) : value);
   const header = (h: ResponseHeader | undefined): void => {
     id('ClusterID', h?.clusterId ?? 0n);
     id('MemberID', h?.memberId ?? 0n);

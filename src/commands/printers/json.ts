@@ -5,11 +5,11 @@
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { messageFields, type FieldRow } from '../../api/gen/schema.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import { Collected } from '../process/output.ts';
+import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { isText } from '../text/quote.ts';
-import { hexId } from './simple.ts';
-import type { Format, RangeSink, RangeHead, Told } from './kinds.ts';
+import { isValidUtf8 } from '../text/quote.ts';
+import { formatUnpaddedHexId } from './simple.ts';
+import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 type Message = Readonly<Record<string, unknown>>;
@@ -23,35 +23,35 @@ export interface JsonStyle {
   readonly value?: ((value: Uint8Array) => string | undefined) | undefined;
 }
 
-const plain: JsonStyle = { utf8: false, hexIds: false };
+const defaultJsonStyle: JsonStyle = { utf8: false, hexIds: false };
 
-export function styleOf({ utf8, decode }: PrintOptions): JsonStyle {
+export function jsonStyleFromOptions({ utf8, decode }: PrintOptions): JsonStyle {
   return { utf8, hexIds: false, value: decode && ((value) => decode(value)?.json()) };
 }
 
 /** A JSON string with the same escapes as in Go. */
-export function jsonString(text: string): string {
+export function quoteJsonString(text: string): string {
   return JSON.stringify(text).replace(
     /[<>&\u2028\u2029\b\f]|\\b|\\f/g,
     (c) => ({ '\\b': '\\b', '\\f': '\\f' })[c] ?? `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }
 
-export function jsonBytes(b: Uint8Array, style: JsonStyle = plain): string {
-  if (style.utf8 && isText(b)) return jsonString(asBuffer(b).utf8Slice(0, b.length));
+export function formatJsonBytes(b: Uint8Array, style: JsonStyle = defaultJsonStyle): string {
+  if (style.utf8 && isValidUtf8(b)) return quoteJsonString(asBuffer(b).utf8Slice(0, b.length));
   return `"${asBuffer(b).toString('base64')}"`;
 }
 
 function scalar(row: FieldRow, value: unknown, style: JsonStyle): string {
   switch (row[3]) {
     case 'message':
-      return messageJson(row[4], value as object, style);
+      return formatMessageJson(row[4], value as object, style);
     case 'string':
-      return jsonString(value as string);
+      return quoteJsonString(value as string);
     case 'bytes':
-      return jsonBytes(value as Uint8Array, style);
+      return formatJsonBytes(value as Uint8Array, style);
     case 'bigUint64':
-      return style.hexIds ? `"${hexId(value as bigint)}"` : String(value);
+      return style.hexIds ? `"${formatUnpaddedHexId(value as bigint)}"` : String(value);
     default:
       return String(value);
   }
@@ -64,7 +64,7 @@ function isZero(row: FieldRow, value: unknown): boolean {
 }
 
 /** Formats a message of the wire schema. */
-export function messageJson(typeName: string, message: object, style: JsonStyle = plain): string {
+export function formatMessageJson(typeName: string, message: object, style: JsonStyle = defaultJsonStyle): string {
   const parts: string[] = [];
   for (const row of messageFields[typeName] ?? []) {
     const [, wireName, name, , , repeated, oneof] = row;
@@ -74,7 +74,7 @@ export function messageJson(typeName: string, message: object, style: JsonStyle 
       const list = value as readonly unknown[];
       if (list.length > 0) parts.push(`"${wireName}":[${list.map((v) => scalar(row, v, style)).join(',')}]`);
     } else if (oneof !== '')
-      parts.push(`${jsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`);
+      parts.push(`${quoteJsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`);
     else if (!isZero(row, value)) {
       const decoded = typeName === 'mvccpb.KeyValue' && name === 'value' ? style.value?.(value as Uint8Array) : undefined;
       if (decoded !== undefined) {
@@ -83,27 +83,27 @@ export function messageJson(typeName: string, message: object, style: JsonStyle 
       }
       parts.push(`"${wireName}":${scalar(row, value, style)}`);
       // Text may look like base64, so a second field tells which one it is.
-      if (style.utf8 && row[3] === 'bytes' && !isText(value as Uint8Array))
-        parts.push(`"${wireName}_base64":${jsonBytes(value as Uint8Array)}`);
+      if (style.utf8 && row[3] === 'bytes' && !isValidUtf8(value as Uint8Array))
+        parts.push(`"${wireName}_base64":${formatJsonBytes(value as Uint8Array)}`);
     }
   }
   return `{${parts.join(',')}}`;
 }
 
 /** The header's fields without braces, for messages in which etcd's client embeds them. */
-function embedded(header: ResponseHeader | undefined): string {
-  const inner = header === undefined ? '' : messageJson('etcdserverpb.ResponseHeader', header).slice(1, -1);
+function formatEmbeddedHeader(header: ResponseHeader | undefined): string {
+  const inner = header === undefined ? '' : formatMessageJson('etcdserverpb.ResponseHeader', header).slice(1, -1);
   return inner === '' ? '' : `${inner},`;
 }
 
 /** Formats each kind of answer. `write` gets whole lines without line ends. */
-export function jsonTexts(style: JsonStyle, write: (json: string) => void): Format {
-  const message = (typeName: string, m: object): string => messageJson(`etcdserverpb.${typeName}`, m, style);
+export function createJsonLineFormat(style: JsonStyle, write: (json: string) => void): OutputFormat {
+  const message = (typeName: string, m: object): string => formatMessageJson(`etcdserverpb.${typeName}`, m, style);
   const show =
     (typeName: string) =>
     (m: object): void =>
       write(message(typeName, m));
-  const told = (r: Told): void => write(messageJson(r.typeName, r.message, style));
+  const told = (r: ResponseWithMessage): void => write(formatMessageJson(r.typeName, r.message, style));
   return {
     document: write,
     put: show('PutResponse'),
@@ -113,19 +113,19 @@ export function jsonTexts(style: JsonStyle, write: (json: string) => void): Form
     watch: (r) =>
       write(
         `{"Header":${r.header === undefined ? '{}' : message('ResponseHeader', r.header)},"Events":${
-          r.events.length === 0 ? 'null' : `[${r.events.map((e) => messageJson('mvccpb.Event', e, style)).join(',')}]`
-        },"CompactRevision":${r.compactRevision},"Canceled":${r.canceled},"Created":${r.created},"CancelReason":${jsonString(r.cancelReason)}}`,
+          r.events.length === 0 ? 'null' : `[${r.events.map((e) => formatMessageJson('mvccpb.Event', e, style)).join(',')}]`
+        },"CompactRevision":${r.compactRevision},"Canceled":${r.canceled},"Created":${r.created},"CancelReason":${quoteJsonString(r.cancelReason)}}`,
       ),
-    grant: (r) => write(`{${embedded(r.header)}"ID":${r.ID},"TTL":${r.TTL},"Error":${jsonString(r.error)}}`),
+    grant: (r) => write(`{${formatEmbeddedHeader(r.header)}"ID":${r.ID},"TTL":${r.TTL},"Error":${quoteJsonString(r.error)}}`),
     revoke: (r) => write(message('LeaseRevokeResponse', r.response)),
-    keepAlive: (r) => write(`{${embedded(r.header)}"ID":${r.ID},"TTL":${r.TTL}}`),
+    keepAlive: (r) => write(`{${formatEmbeddedHeader(r.header)}"ID":${r.ID},"TTL":${r.TTL}}`),
     timeToLive: ({ response: r }) =>
       write(
-        `{${embedded(r.header)}"id":${r.ID},"ttl":${r.TTL},"granted-ttl":${r.grantedTTL},"keys":${
-          r.keys.length === 0 ? 'null' : `[${r.keys.map((k) => jsonBytes(k, style)).join(',')}]`
+        `{${formatEmbeddedHeader(r.header)}"id":${r.ID},"ttl":${r.TTL},"granted-ttl":${r.grantedTTL},"keys":${
+          r.keys.length === 0 ? 'null' : `[${r.keys.map((k) => formatJsonBytes(k, style)).join(',')}]`
         }}`,
       ),
-    leases: (r) => write(`{${embedded(r.header)}"leases":[${r.leases.map((l) => `{"id":${l.ID}}`).join(',')}]}`),
+    leases: (r) => write(`{${formatEmbeddedHeader(r.header)}"leases":[${r.leases.map((l) => `{"id":${l.ID}}`).join(',')}]}`),
     memberList: show('MemberListResponse'),
     member: told,
     moveLeader: () => write('{}'),
@@ -134,8 +134,8 @@ export function jsonTexts(style: JsonStyle, write: (json: string) => void): Form
         `[${list
           .map(
             (h) =>
-              `{"endpoint":${jsonString(h.endpoint)},"health":${h.health},"took":${jsonString(formatDuration(h.tookMs))}${
-                h.error === '' ? '' : `,"error":${jsonString(h.error)}`
+              `{"endpoint":${quoteJsonString(h.endpoint)},"health":${h.health},"took":${quoteJsonString(formatDuration(h.tookMs))}${
+                h.error === '' ? '' : `,"error":${quoteJsonString(h.error)}`
               }}`,
           )
           .join(',')}]`,
@@ -146,8 +146,8 @@ export function jsonTexts(style: JsonStyle, write: (json: string) => void): Form
           ? 'null'
           : `[${list
               .map((s) => {
-                const release = s.release === undefined ? '' : `,"Tsetcd":${jsonString(s.release)}`;
-                return `{"Endpoint":${jsonString(s.endpoint)},"Status":${message('StatusResponse', s.status)}${release}}`;
+                const release = s.release === undefined ? '' : `,"Tsetcd":${quoteJsonString(s.release)}`;
+                return `{"Endpoint":${quoteJsonString(s.endpoint)},"Status":${message('StatusResponse', s.status)}${release}}`;
               })
               .join(',')}]`,
       ),
@@ -155,7 +155,7 @@ export function jsonTexts(style: JsonStyle, write: (json: string) => void): Form
       write(
         list.length === 0
           ? 'null'
-          : `[${list.map((h) => `{"Endpoint":${jsonString(h.endpoint)},"HashKV":${message('HashKVResponse', h.hash)}}`).join(',')}]`,
+          : `[${list.map((h) => `{"Endpoint":${quoteJsonString(h.endpoint)},"HashKV":${message('HashKVResponse', h.hash)}}`).join(',')}]`,
       ),
     alarm: show('AlarmResponse'),
     downgrade: told,
@@ -169,22 +169,22 @@ export function jsonTexts(style: JsonStyle, write: (json: string) => void): Form
 }
 
 /** Writes `{"header":…,"kvs":[…],"more":…,"count":…}` piece by piece. */
-export function jsonRange(style: JsonStyle): (head: RangeHead) => RangeSink {
+export function createJsonRangeSink(style: JsonStyle): (head: RangeMetadata) => RangeSink {
   return (head) => {
-    const out = new Collected();
+    const out = new BufferedStdout();
     let any = false;
-    const before = head.header === undefined ? '' : `"header":${messageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
+    const before = head.header === undefined ? '' : `"header":${formatMessageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
     out.text(`{${before}`);
     return {
       pairs(kvs) {
         for (const kv of kvs) {
           out.text(any ? ',' : `${before === '' ? '' : ','}"kvs":[`);
           any = true;
-          out.text(messageJson('mvccpb.KeyValue', kv, style));
+          out.text(formatMessageJson('mvccpb.KeyValue', kv, style));
         }
       },
       end() {
-        const tail = messageJson('etcdserverpb.RangeResponse', { more: head.more, count: head.count }, style).slice(1);
+        const tail = formatMessageJson('etcdserverpb.RangeResponse', { more: head.more, count: head.count }, style).slice(1);
         out.text(`${any ? ']' : ''}${tail === '}' || (before === '' && !any) ? '' : ','}${tail}\n`);
         out.flush();
       },
@@ -193,17 +193,17 @@ export function jsonRange(style: JsonStyle): (head: RangeHead) => RangeSink {
 }
 
 function printLine(text: string): void {
-  const out = new Collected();
+  const out = new BufferedStdout();
   out.text(`${text}\n`);
   out.flush();
 }
 
-export function jsonFormat(options: PrintOptions): Format {
-  const style = styleOf(options);
-  const base = { ...jsonTexts(style, printLine), range: jsonRange(style) };
+export function jsonFormat(options: PrintOptions): OutputFormat {
+  const style = jsonStyleFromOptions(options);
+  const base = { ...createJsonLineFormat(style, printLine), range: createJsonRangeSink(style) };
   if (!options.hex) return base;
   // --hex affects only the ids of the member commands.
-  const hex = jsonTexts({ utf8: options.utf8, hexIds: true }, printLine);
+  const hex = createJsonLineFormat({ utf8: options.utf8, hexIds: true }, printLine);
   const { memberList, member } = hex;
   return { ...base, ...(memberList === undefined ? {} : { memberList }), ...(member === undefined ? {} : { member }) };
 }

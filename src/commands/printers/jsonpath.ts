@@ -2,10 +2,10 @@
  * JSONPath as in kubectl: text with expressions in braces, `{range …}{end}`, `{"\n"}`, and filters
  * with one comparison. Never executes any part of the user's text.
  */
-import { Scanner } from './scanner.ts';
-import type { Tree } from '../../decode/json-text.ts';
-import { badArgs } from '../process/exit.ts';
-import { compareTrees, type Rendering, textOfTree } from './rendering.ts';
+import { ExpressionScanner } from './scanner.ts';
+import type { JsonTree } from '../../decode/json-text.ts';
+import { badArgsError } from '../process/exit.ts';
+import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './rendering.ts';
 
 type Step =
   | { readonly kind: 'fields'; readonly names: readonly string[] }
@@ -19,14 +19,14 @@ interface Path {
   readonly absolute: boolean;
   readonly steps: readonly Step[];
 }
-type Operand = Path | { readonly literal: Tree };
-type Piece = string | Path | { readonly range: Path; readonly body: readonly Piece[] };
+type Operand = Path | { readonly literal: JsonTree };
+type JsonPathNode = string | Path | { readonly range: Path; readonly body: readonly JsonPathNode[] };
 
 /** Longest expression in characters, and deepest nesting of ranges. */
 const lengthMax = 64 * 1024;
 const depthMax = 50;
 
-class Parser extends Scanner {
+class Parser extends ExpressionScanner {
   /** Whether a path begins with `$`. */
   usesRoot = false;
 
@@ -39,9 +39,9 @@ class Parser extends Scanner {
   }
 
   /** Parses up to the end of the text or the range. */
-  pieces(depth = 0): Piece[] {
+  pieces(depth = 0): JsonPathNode[] {
     if (depth > depthMax) this.fail('too many ranges within each other');
-    const pieces: Piece[] = [];
+    const pieces: JsonPathNode[] = [];
     while (this.at < this.text.length) {
       const text = this.take(/[^{]+/y);
       if (text !== undefined) pieces.push(text);
@@ -125,56 +125,56 @@ class Parser extends Scanner {
     if (quoted !== undefined) return { literal: quoted };
     const word = this.take(/(-?\d+(?:\.\d+)?|true|false|null)(?=[\s)=!<>])/y);
     if (word === undefined) return this.#path();
-    return { literal: /^-?\d{16,}$/.test(word) ? BigInt(word) : (JSON.parse(word) as Tree) };
+    return { literal: /^-?\d{16,}$/.test(word) ? BigInt(word) : (JSON.parse(word) as JsonTree) };
   }
 }
 
-const isMap = (v: Tree): v is ReadonlyMap<string, Tree> => v instanceof Map;
-const isList = (v: Tree): v is readonly Tree[] => Array.isArray(v);
-const childrenOf = (v: Tree): readonly Tree[] => (isMap(v) ? [...v.values()] : isList(v) ? v : []);
+const isMap = (v: JsonTree): v is ReadonlyMap<string, JsonTree> => v instanceof Map;
+const isList = (v: JsonTree): v is readonly JsonTree[] => Array.isArray(v);
+const childrenOf = (v: JsonTree): readonly JsonTree[] => (isMap(v) ? [...v.values()] : isList(v) ? v : []);
 
 /**
  * Finds a field by its whole name; otherwise, like kubectl, treats dots as separators between
  * names.
  */
-function fieldOf(v: Tree, name: string): readonly Tree[] {
+function findField(v: JsonTree, name: string): readonly JsonTree[] {
   if (!isMap(v)) return [];
   const found = v.get(name);
   if (found !== undefined) return [found];
   const dot = name.indexOf('.');
   const inner = dot < 0 ? undefined : v.get(name.slice(0, dot));
-  return inner === undefined ? [] : fieldOf(inner, name.slice(dot + 1));
+  return inner === undefined ? [] : findField(inner, name.slice(dot + 1));
 }
 
-function* withinOf(v: Tree): Generator<Tree, void> {
+function* walkDescendants(v: JsonTree): Generator<JsonTree, void> {
   yield v;
-  for (const child of childrenOf(v)) yield* withinOf(child);
+  for (const child of childrenOf(v)) yield* walkDescendants(child);
 }
 
 class Evaluation {
-  readonly #root: Tree;
+  readonly #root: JsonTree;
 
-  constructor(root: Tree) {
+  constructor(root: JsonTree) {
     this.#root = root;
   }
 
-  valuesOf({ absolute, steps }: Path, current: Tree): readonly Tree[] {
-    let values: readonly Tree[] = [absolute ? this.#root : current];
+  valuesOf({ absolute, steps }: Path, current: JsonTree): readonly JsonTree[] {
+    let values: readonly JsonTree[] = [absolute ? this.#root : current];
     for (const step of steps) {
       const before = values;
       // With several names, the first one is selected from all items before the second.
-      if (step.kind === 'fields') values = step.names.flatMap((name) => before.flatMap((v) => fieldOf(v, name)));
+      if (step.kind === 'fields') values = step.names.flatMap((name) => before.flatMap((v) => findField(v, name)));
       else values = before.flatMap((v) => this.#step(step, v));
     }
     return values;
   }
 
-  #step(step: Exclude<Step, { readonly kind: 'fields' }>, v: Tree): readonly Tree[] {
+  #step(step: Exclude<Step, { readonly kind: 'fields' }>, v: JsonTree): readonly JsonTree[] {
     switch (step.kind) {
       case 'all':
         return childrenOf(v);
       case 'deep':
-        return [...withinOf(v)];
+        return [...walkDescendants(v)];
       case 'indexes':
         return isList(v) ? step.at.flatMap((at) => v.at(at) ?? []) : [];
       case 'slice':
@@ -184,48 +184,48 @@ class Evaluation {
     }
   }
 
-  #holds({ left, operator, right }: Extract<Step, { readonly kind: 'filter' }>, item: Tree): boolean {
-    const values = (o: Operand): readonly Tree[] => ('literal' in o ? [o.literal] : this.valuesOf(o, item));
+  #holds({ left, operator, right }: Extract<Step, { readonly kind: 'filter' }>, item: JsonTree): boolean {
+    const values = (o: Operand): readonly JsonTree[] => ('literal' in o ? [o.literal] : this.valuesOf(o, item));
     const [a] = values(left);
     if (operator === undefined || right === undefined) return a !== undefined;
     const [b] = values(right);
     if (a === undefined || b === undefined) return false;
-    return compareTrees(a, operator, b);
+    return compareJsonTrees(a, operator, b);
   }
 
-  text(pieces: readonly Piece[], current: Tree): string {
+  text(pieces: readonly JsonPathNode[], current: JsonTree): string {
     let out = '';
     for (const piece of pieces) {
       if (typeof piece === 'string') out += piece;
       else if ('range' in piece) for (const item of this.valuesOf(piece.range, current)) out += this.text(piece.body, item);
-      else out += this.valuesOf(piece, current).map(textOfTree).join(' ');
+      else out += this.valuesOf(piece, current).map(formatJsonTree).join(' ');
     }
     return out;
   }
 }
 
 /** @throws CommandError for an invalid expression */
-export function jsonPath(expression: string): Rendering {
-  if (expression.length > lengthMax) throw badArgs('--jsonpath: the expression is too long');
+export function compileJsonPath(expression: string): OutputTemplate {
+  if (expression.length > lengthMax) throw badArgsError('--jsonpath: the expression is too long');
   // A single path needs no braces.
   const parser = new Parser(/^\s*[.$[][^{]*$/.test(expression) ? `{${expression.trim()}}` : expression);
   const pieces = parser.pieces();
-  return { whole: (root) => new Evaluation(root).text(pieces, root), pairs: parser.usesRoot ? undefined : byPair(pieces) };
+  return { whole: (root) => new Evaluation(root).text(pieces, root), pairs: parser.usesRoot ? undefined : perKeyValueRenderer(pieces) };
 }
 
 /**
  * If the expression is a path through `.kvs[*]` or a single range over it, each key can be printed
  * as soon as it is read.
  */
-function byPair(pieces: readonly Piece[]): Rendering['pairs'] {
-  const steps = (piece: Piece): readonly Step[] => (typeof piece === 'string' ? [] : 'range' in piece ? piece.range.steps : piece.steps);
-  const firstName = (piece: Piece): string | undefined => {
+function perKeyValueRenderer(pieces: readonly JsonPathNode[]): OutputTemplate['pairs'] {
+  const steps = (piece: JsonPathNode): readonly Step[] => (typeof piece === 'string' ? [] : 'range' in piece ? piece.range.steps : piece.steps);
+  const firstName = (piece: JsonPathNode): string | undefined => {
     const [first] = steps(piece);
     return first?.kind === 'fields' && first.names.length === 1 ? first.names[0] : undefined;
   };
   const place = pieces.findIndex((piece) => firstName(piece) === 'kvs');
   const piece = pieces[place];
-  const ofHead = (other: Piece): boolean => typeof other === 'string' || ['header', 'count', 'more'].includes(firstName(other) ?? '');
+  const ofHead = (other: JsonPathNode): boolean => typeof other === 'string' || ['header', 'count', 'more'].includes(firstName(other) ?? '');
   if (piece === undefined || typeof piece === 'string' || !pieces.every((other) => other === piece || ofHead(other))) return undefined;
   if (!['all', 'filter'].includes(steps(piece)[1]?.kind ?? '')) return undefined;
   if (steps(piece).some((step) => step.kind === 'fields' && step.names.length > 1)) return undefined;
@@ -238,7 +238,7 @@ function byPair(pieces: readonly Piece[]): Rendering['pairs'] {
       const evaluation = new Evaluation(head);
       if (isRange) return evaluation.text([{ range: path, body: piece.body }], [kv]);
       const values = evaluation.valuesOf(path, [kv]);
-      return values.length === 0 ? undefined : values.map(textOfTree).join(' ');
+      return values.length === 0 ? undefined : values.map(formatJsonTree).join(' ');
     },
     between: isRange ? '' : ' ',
     after: (head) => new Evaluation(head).text(pieces.slice(place + 1), head),

@@ -24,7 +24,7 @@ import type {
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 
 /** Information about a range that is known before its pairs. */
-export type RangeHead = Pick<RangeResponse, 'header' | 'more' | 'count'>;
+export type RangeMetadata = Pick<RangeResponse, 'header' | 'more' | 'count'>;
 
 export interface EndpointStatus {
   readonly endpoint: string;
@@ -42,16 +42,16 @@ export interface EndpointHealth {
 }
 
 /** An answer with a sentence for `simple`, and the response for the other formats. */
-export interface Told {
+export interface ResponseWithMessage {
   readonly words: string;
   readonly message: { readonly header: ResponseHeader | undefined };
   readonly typeName: string;
 }
 
 /** @param type  the name of the response in `etcdserverpb` */
-export const told = (words: string, message: Told['message'], type: string): Told => ({ words, message, typeName: `etcdserverpb.${type}` });
+export const responseWithMessage = (words: string, message: ResponseWithMessage['message'], type: string): ResponseWithMessage => ({ words, message, typeName: `etcdserverpb.${type}` });
 
-export interface Kinds {
+export interface ResponsesByKind {
   put: PutResponse;
   get: RangeResponse;
   del: DeleteRangeResponse;
@@ -64,15 +64,15 @@ export interface Kinds {
   leases: LeaseLeasesResponse;
   memberList: MemberListResponse;
   /** Add, remove, update and promote; the format `fields` does not support them. */
-  member: Told;
-  moveLeader: Told;
+  member: ResponseWithMessage;
+  moveLeader: ResponseWithMessage;
   endpointHealth: readonly EndpointHealth[];
   endpointStatus: readonly EndpointStatus[];
   endpointHashKv: readonly { readonly endpoint: string; readonly hash: HashKVResponse }[];
   alarm: AlarmResponse;
-  downgrade: Told;
+  downgrade: ResponseWithMessage;
   /** Changes of roles and users: a sentence, or only the header. */
-  authChange: Told;
+  authChange: ResponseWithMessage;
   roleGet: { readonly role: string; readonly response: AuthRoleGetResponse };
   roleList: AuthRoleListResponse;
   userGet: { readonly user: string; readonly response: AuthUserGetResponse };
@@ -83,7 +83,7 @@ export interface Kinds {
   /** A table that a command has built, or its next part, for the formats that have columns. */
   rows: { readonly header: readonly string[]; readonly rows: readonly (readonly (Uint8Array | string)[])[]; readonly isContinued: boolean };
 }
-export type Kind = keyof Kinds;
+export type ResponseKind = keyof ResponsesByKind;
 
 /** Receives the pairs of a range one after the other. */
 export interface RangeSink {
@@ -96,13 +96,13 @@ export interface RangeSink {
  * The functions of a format, for each kind it supports. `range` prints a large `get` in parts, with
  * exactly the same output as `get`.
  */
-export type Shows = { readonly [K in Kind]?: (value: Kinds[K]) => void };
-export type Format = Shows & {
-  readonly range?: (head: RangeHead) => RangeSink;
+export type ResponsePrinters = { readonly [K in ResponseKind]?: (value: ResponsesByKind[K]) => void };
+export type OutputFormat = ResponsePrinters & {
+  readonly range?: (head: RangeMetadata) => RangeSink;
 };
 
 /** Creates `get` for a format that prints ranges in parts. */
-export function atOnce(range: (head: RangeHead) => RangeSink): (r: RangeResponse) => void {
+export function wholeRangePrinter(range: (head: RangeMetadata) => RangeSink): (r: RangeResponse) => void {
   return (r) => {
     const sink = range(r);
     sink.pairs(r.kvs);

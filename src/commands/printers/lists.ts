@@ -3,26 +3,26 @@ import { enumName } from '../../api/enum-name.ts';
 import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import { AlarmType, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { type Cell, usualColumns, valueCells } from './columns.ts';
-import type { Format } from './kinds.ts';
+import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
+import type { OutputFormat } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
-import { hex16 } from './simple.ts';
-import { tables } from './table.ts';
+import { formatPaddedHexId } from './simple.ts';
+import { createEtcdctlTableFormat } from './table.ts';
 
 /** @param isContinued  the rows follow others with the same header */
-export type DrawRows = (header: readonly string[], rows: readonly (readonly Cell[])[], isContinued?: boolean) => void;
+export type RowPrinter = (header: readonly string[], rows: readonly (readonly TableCell[])[], isContinued?: boolean) => void;
 
-export interface ListOptions extends Pick<PrintOptions, 'decode' | 'pairColumns'> {
+export interface ListFormatOptions extends Pick<PrintOptions, 'decode' | 'pairColumns'> {
   /** Prints sizes as numbers of bytes, and columns by their names, for programs. */
   readonly exact: boolean;
 }
 
-export function lists(draw: DrawRows, { exact, decode, pairColumns = usualColumns }: ListOptions): Format {
+export function createListFormat(draw: RowPrinter, { exact, decode, pairColumns = defaultColumns }: ListFormatOptions): OutputFormat {
   const head = pairColumns.map(({ name, title }) => (exact ? name : title));
-  const shown = valueCells(decode);
-  const cells = (kv: KeyValue): Cell[] => pairColumns.map(({ cell }) => cell(kv, shown));
+  const shown = createValueCellFormatter(decode);
+  const cells = (kv: KeyValue): TableCell[] => pairColumns.map(({ cell }) => cell(kv, shown));
   /** A row for each pair of a response, or one without a pair. */
-  const responseRows = ({ responsePut, responseRange, responseDeleteRange }: ResponseOp): Cell[][] => {
+  const responseRows = ({ responsePut, responseRange, responseDeleteRange }: ResponseOp): TableCell[][] => {
     const request = responsePut !== undefined ? 'put' : responseRange !== undefined ? 'get' : 'del';
     const kvs = responseRange?.kvs ?? responseDeleteRange?.prevKvs ?? (responsePut?.prevKv === undefined ? [] : [responsePut.prevKv]);
     return (kvs.length === 0 ? [head.map(() => '')] : kvs.map(cells)).map((row) => [request, ...row]);
@@ -33,7 +33,7 @@ export function lists(draw: DrawRows, { exact, decode, pairColumns = usualColumn
       list.map((name) => [name]),
     );
   return {
-    ...tables((header, rows) => draw(header, rows), exact ? String : undefined),
+    ...createEtcdctlTableFormat((header, rows) => draw(header, rows), exact ? String : undefined),
     rows: ({ header, rows, isContinued }) => draw(header, rows, isContinued),
     put: (r) => (r.prevKv === undefined ? names('result', ['OK']) : draw(head, [cells(r.prevKv)])),
     del: (r) => (r.prevKvs.length > 0 ? draw(head, r.prevKvs.map(cells)) : draw(['deleted'], [[String(r.deleted)]])),
@@ -47,7 +47,7 @@ export function lists(draw: DrawRows, { exact, decode, pairColumns = usualColumn
     leases: (r) =>
       names(
         'lease',
-        r.leases.map((l) => hex16(l.ID)),
+        r.leases.map((l) => formatPaddedHexId(l.ID)),
       ),
     alarm: (r) =>
       draw(

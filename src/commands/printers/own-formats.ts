@@ -3,15 +3,15 @@
  * item).
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { Collected, stdout } from '../process/output.ts';
-import { printable } from '../text/quote.ts';
-import { box } from './box.ts';
-import { type Cell, usualColumns, valueCells } from './columns.ts';
-import { jsonTexts, messageJson, styleOf } from './json.ts';
-import { hex16 } from './simple.ts';
-import { type DrawRows, lists } from './lists.ts';
+import { BufferedStdout, writeStdout } from '../process/output.ts';
+import { quoteIfUnprintable } from '../text/quote.ts';
+import { renderBoxTable } from './box.ts';
+import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
+import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
+import { formatPaddedHexId } from './simple.ts';
+import { type RowPrinter, createListFormat } from './lists.ts';
 import { tableFormat } from './table.ts';
-import { atOnce, type Format, type RangeSink } from './kinds.ts';
+import { wholeRangePrinter, type OutputFormat, type RangeSink } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 /**
@@ -25,26 +25,26 @@ const tableRowsMax = 1000;
  */
 const textMax = 8 * 1024 * 1024;
 
-const cellText = (cell: Cell): string => (typeof cell === 'string' ? cell : printable(cell));
+const cellText = (cell: TableCell): string => (typeof cell === 'string' ? cell : quoteIfUnprintable(cell));
 
-export function gridFormat(options: PrintOptions): Format {
-  const grid = (header: readonly string[], rows: readonly (readonly Cell[])[]): void =>
+export function gridFormat(options: PrintOptions): OutputFormat {
+  const grid = (header: readonly string[], rows: readonly (readonly TableCell[])[]): void =>
     options.page(
-      box(
+      renderBoxTable(
         header,
         rows.map((row) => row.map(cellText)),
         { align: 'left' },
       ),
     );
-  const columns = options.pairColumns ?? usualColumns;
+  const columns = options.pairColumns ?? defaultColumns;
   const titles = columns.map(({ title }) => title);
-  const shown = valueCells(options.decode);
+  const shown = createValueCellFormatter(options.decode);
   const range = (): RangeSink => {
     let rows: string[][] = [];
     let text = '';
     let drawn = false;
     const draw = (): void => {
-      text += box(titles, rows, { align: 'left' });
+      text += renderBoxTable(titles, rows, { align: 'left' });
       rows = [];
       drawn = true;
       if (text.length >= textMax) show();
@@ -64,12 +64,12 @@ export function gridFormat(options: PrintOptions): Format {
     };
   };
   return {
-    ...lists(grid, { ...options, exact: false }),
+    ...createListFormat(grid, { ...options, exact: false }),
     ...tableFormat(options),
     range,
-    get: atOnce(range),
+    get: wholeRangePrinter(range),
     timeToLive: ({ response: r }) =>
-      grid(['lease', 'granted', 'remaining', 'keys'], [[hex16(r.ID), `${r.grantedTTL}s`, `${r.TTL}s`, r.keys.map(printable).join('\n')]]),
+      grid(['lease', 'granted', 'remaining', 'keys'], [[formatPaddedHexId(r.ID), `${r.grantedTTL}s`, `${r.TTL}s`, r.keys.map(quoteIfUnprintable).join('\n')]]),
   };
 }
 
@@ -77,11 +77,11 @@ export function gridFormat(options: PrintOptions): Format {
  * `--columns` without a format: one line per key, with tabs between the cells. Cells that contain
  * tabs or line ends are quoted.
  */
-export function columnLinesFormat({ pairColumns = usualColumns, decode }: PrintOptions): Format {
-  const shown = valueCells(decode);
+export function columnLinesFormat({ pairColumns = defaultColumns, decode }: PrintOptions): OutputFormat {
+  const shown = createValueCellFormatter(decode);
   const line = (kv: KeyValue, before = ''): string => `${before}${pairColumns.map(({ cell }) => cellText(cell(kv, shown))).join('\t')}\n`;
   const range = (): RangeSink => {
-    const out = new Collected();
+    const out = new BufferedStdout();
     return {
       pairs: (kvs) => {
         for (const kv of kvs) out.text(line(kv));
@@ -89,31 +89,31 @@ export function columnLinesFormat({ pairColumns = usualColumns, decode }: PrintO
       end: () => out.flush(),
     };
   };
-  const watch: Format['watch'] = ({ events }) =>
-    stdout(events.map(({ type, kv }) => (kv === undefined ? '' : line(kv, type === 1 ? 'DELETE\t' : 'PUT\t'))).join(''));
-  const draw: DrawRows = (_header, rows) => stdout(rows.map((row) => `${row.map(cellText).join('\t')}\n`).join(''));
-  return { ...lists(draw, { decode, pairColumns, exact: true }), range, get: atOnce(range), watch };
+  const watch: OutputFormat['watch'] = ({ events }) =>
+    writeStdout(events.map(({ type, kv }) => (kv === undefined ? '' : line(kv, type === 1 ? 'DELETE\t' : 'PUT\t'))).join(''));
+  const draw: RowPrinter = (_header, rows) => writeStdout(rows.map((row) => `${row.map(cellText).join('\t')}\n`).join(''));
+  return { ...createListFormat(draw, { decode, pairColumns, exact: true }), range, get: wholeRangePrinter(range), watch };
 }
 
-export function jsonLinesFormat(options: PrintOptions): Format {
-  const style = styleOf(options);
+export function jsonLinesFormat(options: PrintOptions): OutputFormat {
+  const style = jsonStyleFromOptions(options);
   const lines = (items: Iterable<string>): void => {
-    const out = new Collected();
+    const out = new BufferedStdout();
     for (const item of items) out.text(`${item}\n`);
     out.flush();
   };
   const range = (): RangeSink => ({
-    pairs: (kvs) => lines(kvs.map((kv) => messageJson('mvccpb.KeyValue', kv, style))),
+    pairs: (kvs) => lines(kvs.map((kv) => formatMessageJson('mvccpb.KeyValue', kv, style))),
     end: () => undefined,
   });
   return {
-    ...jsonTexts(style, (json) => lines([json])),
+    ...createJsonLineFormat(style, (json) => lines([json])),
     range,
-    get: atOnce(range),
-    watch: (r) => lines(r.events.map((e) => messageJson('mvccpb.Event', e, style))),
+    get: wholeRangePrinter(range),
+    watch: (r) => lines(r.events.map((e) => formatMessageJson('mvccpb.Event', e, style))),
     leases: (r) => lines(r.leases.map((l) => `{"id":${l.ID}}`)),
-    memberList: (r) => lines(r.members.map((m) => messageJson('etcdserverpb.Member', m, style))),
-    alarm: (r) => lines(r.alarms.map((a) => messageJson('etcdserverpb.AlarmMember', a, style))),
+    memberList: (r) => lines(r.members.map((m) => formatMessageJson('etcdserverpb.Member', m, style))),
+    alarm: (r) => lines(r.alarms.map((a) => formatMessageJson('etcdserverpb.AlarmMember', a, style))),
     roleList: (r) => lines(r.roles.map((name) => JSON.stringify(name))),
     userList: (r) => lines(r.users.map((name) => JSON.stringify(name))),
   };

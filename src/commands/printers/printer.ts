@@ -1,10 +1,10 @@
 /** Selects the output format, and prints answers in it. */
-import type { Decoded } from '../../decode/values.ts';
-import type { Column } from './columns.ts';
+import type { DecodedValue } from '../../decode/values.ts';
+import type { KeyValueColumn } from './columns.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { fieldsFormat } from './fields.ts';
 import { jsonFormat } from './json.ts';
-import type { Format, Kind, Kinds, RangeSink, Shows, RangeHead } from './kinds.ts';
+import type { OutputFormat, ResponseKind, ResponsesByKind, RangeSink, ResponsePrinters, RangeMetadata } from './kinds.ts';
 import { protobufFormat } from './protobuf.ts';
 import { simpleFormat } from './simple.ts';
 
@@ -19,25 +19,25 @@ export interface PrintOptions {
   /** Prints a table that may be longer than the terminal. */
   readonly page: (text: string) => void;
   /** Decodes the value of a key; returns undefined to show it unchanged. */
-  readonly decode?: ((value: Uint8Array) => Decoded | undefined) | undefined;
+  readonly decode?: ((value: Uint8Array) => DecodedValue | undefined) | undefined;
   /** The selected columns, for formats that have columns. */
-  readonly pairColumns?: readonly Column[] | undefined;
+  readonly pairColumns?: readonly KeyValueColumn[] | undefined;
 }
 
 export interface Printer {
   readonly format: string;
   readonly options: PrintOptions;
-  supports(kind: Kind): boolean;
+  supports(kind: ResponseKind): boolean;
   /** @throws CommandError when the format does not support this kind of answer */
-  print<K extends Kind>(kind: K, value: Kinds[K]): void;
+  print<K extends ResponseKind>(kind: K, value: ResponsesByKind[K]): void;
   /** Like `print` for a `get`, with pairs that arrive in parts. @throws CommandError */
-  range(head: RangeHead): RangeSink;
+  range(head: RangeMetadata): RangeSink;
 }
 
-type MakeFormat = (options: PrintOptions) => Format;
+type FormatFactory = (options: PrintOptions) => OutputFormat;
 
 /** etcdctl's formats. The most common ones are always loaded, tables only when needed. */
-const formats: Readonly<Record<string, () => MakeFormat | Promise<MakeFormat>>> = {
+const formats: Readonly<Record<string, () => FormatFactory | Promise<FormatFactory>>> = {
   simple: () => simpleFormat,
   json: () => jsonFormat,
   fields: () => fieldsFormat,
@@ -46,7 +46,7 @@ const formats: Readonly<Record<string, () => MakeFormat | Promise<MakeFormat>>> 
 };
 
 /** Formats that only tsetcd has; they are refused under etcd's names. */
-const ownFormats: Readonly<Record<string, () => Promise<MakeFormat>>> = {
+const extraFormats: Readonly<Record<string, () => Promise<FormatFactory>>> = {
   csv: async () => (await import('./csv.ts')).csvFormat,
   grid: async () => (await import('./own-formats.ts')).gridFormat,
   jsonl: async () => (await import('./own-formats.ts')).jsonLinesFormat,
@@ -54,34 +54,34 @@ const ownFormats: Readonly<Record<string, () => Promise<MakeFormat>>> = {
 };
 
 /** Adds decoding to formats that print values as bytes; the others do it themselves. */
-async function decoding(format: string, table: Format, { decode, hex, pairColumns }: PrintOptions): Promise<Format> {
+async function addValueDecoding(format: string, table: OutputFormat, { decode, hex, pairColumns }: PrintOptions): Promise<OutputFormat> {
   if (decode === undefined) return table;
   if (format === 'protobuf' || (format === 'simple' && hex))
     throw new CommandError(ExitCode.BadFeature, `decoded values cannot be shown ${hex ? 'with --hex' : 'as protobuf'}`);
   if ((format !== 'simple' && format !== 'fields') || pairColumns !== undefined) return table;
-  const { lineOf, withDecoded } = await import('./decoded.ts');
-  return withDecoded(table, decode, format === 'simple' ? (d) => d.text() : lineOf);
+  const { formatDecodedLine, withDecodedValues } = await import('./decoded.ts');
+  return withDecodedValues(table, decode, format === 'simple' ? (d) => d.text() : formatDecodedLine);
 }
 
-async function loadFormat(format: string, { pairColumns }: PrintOptions, own: boolean): Promise<MakeFormat> {
+async function loadFormat(format: string, { pairColumns }: PrintOptions, own: boolean): Promise<FormatFactory> {
   if (pairColumns !== undefined && format === 'simple') return (await import('./own-formats.ts')).columnLinesFormat;
   if (pairColumns !== undefined && format !== 'csv' && format !== 'grid')
     throw new CommandError(ExitCode.BadFeature, `${format.replace(/=[^]*/, '')} has no columns: --columns goes with simple, csv and grid`);
   const [, kind, expression] = (own && /^(jsonpath|template|go-template)=([^]*)$/.exec(format)) || [];
   if (kind !== undefined && expression !== undefined) {
-    const { renderedFormat } = await import('./rendering.ts');
+    const { templateOutputFormat } = await import('./rendering.ts');
     const rendering =
-      kind === 'jsonpath' ? (await import('./jsonpath.ts')).jsonPath(expression) : (await import('./template.ts')).goTemplate(expression);
-    return (its) => renderedFormat(its, rendering);
+      kind === 'jsonpath' ? (await import('./jsonpath.ts')).compileJsonPath(expression) : (await import('./template.ts')).compileGoTemplate(expression);
+    return (its) => templateOutputFormat(its, rendering);
   }
-  const load = Object.hasOwn(formats, format) ? formats[format] : own && Object.hasOwn(ownFormats, format) ? ownFormats[format] : undefined;
+  const load = Object.hasOwn(formats, format) ? formats[format] : own && Object.hasOwn(extraFormats, format) ? extraFormats[format] : undefined;
   if (load === undefined) throw new CommandError(ExitCode.BadFeature, 'unsupported output format');
   return load();
 }
 
 /** @throws CommandError for an unknown format */
 export async function makePrinter(format: string, options: PrintOptions, own: boolean): Promise<Printer> {
-  const table = await decoding(format, (await loadFormat(format, options, own))(options), options);
+  const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
   const hint = own && format === 'table' && process.stderr.isTTY === true ? ': -w grid is a table that fits the terminal' : '';
   const refused = (): CommandError => new CommandError(ExitCode.BadFeature, `${format} not supported as output format${hint}`);
@@ -90,7 +90,7 @@ export async function makePrinter(format: string, options: PrintOptions, own: bo
     options,
     supports: (kind) => table[kind] !== undefined,
     print(kind, value) {
-      const show = (table as Shows)[kind];
+      const show = (table as ResponsePrinters)[kind];
       if (show === undefined) throw refused();
       show(value);
     },

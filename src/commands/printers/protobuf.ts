@@ -1,30 +1,30 @@
 /** `-w protobuf`: the encoded response, without a line end. */
 import * as pb from '../../api/gen/etcdserverpb.ts';
-import type { Codec, Init } from '../../api/proto-io.ts';
+import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { Collected, stdout } from '../process/output.ts';
-import type { Format, Told } from './kinds.ts';
+import { BufferedStdout, writeStdout } from '../process/output.ts';
+import type { OutputFormat, ResponseWithMessage } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 /** For some answers, etcd's client can encode only the header, so only that is printed. */
 const headerOnly = ({ header }: { readonly header: pb.ResponseHeader | undefined }): void => {
-  if (header !== undefined) stdout(pb.ResponseHeader.encode(header));
+  if (header !== undefined) writeStdout(pb.ResponseHeader.encode(header));
 };
 
-export function protobufFormat(_options: PrintOptions): Format {
+export function protobufFormat(_options: PrintOptions): OutputFormat {
   const show =
-    <T>(codec: Codec<T>) =>
+    <T>(codec: ProtoCodec<T>) =>
     (m: T): void =>
-      stdout(codec.encode(m as Init<T>));
-  const told = ({ typeName, message }: Told): void => {
-    const codec = (pb as unknown as Record<string, Codec<object>>)[typeName.replace('etcdserverpb.', '')];
-    if (codec !== undefined) stdout(codec.encode(message));
+      writeStdout(codec.encode(m as MessageInit<T>));
+  const told = ({ typeName, message }: ResponseWithMessage): void => {
+    const codec = (pb as unknown as Record<string, ProtoCodec<object>>)[typeName.replace('etcdserverpb.', '')];
+    if (codec !== undefined) writeStdout(codec.encode(message));
   };
   return {
     put: show(pb.PutResponse),
     get: show(pb.RangeResponse),
     range: (head) => {
-      const out = new Collected();
+      const out = new BufferedStdout();
       // Write the fields in the order of their numbers, as in the complete message.
       out.bytes(pb.RangeResponse.encode({ header: head.header }));
       return {
@@ -38,7 +38,7 @@ export function protobufFormat(_options: PrintOptions): Format {
     del: show(pb.DeleteRangeResponse),
     txn: show(pb.TxnResponse),
     // The watch id concerns only the stream.
-    watch: (r) => stdout(pb.WatchResponse.encode({ ...r, watchId: 0 })),
+    watch: (r) => writeStdout(pb.WatchResponse.encode({ ...r, watchId: 0 })),
     grant: headerOnly,
     // etcdctl prints nothing here.
     revoke: () => {
@@ -53,9 +53,9 @@ export function protobufFormat(_options: PrintOptions): Format {
     alarm: show(pb.AlarmResponse),
     downgrade: told,
     authChange: told,
-    roleGet: (r) => stdout(pb.AuthRoleGetResponse.encode(r.response)),
+    roleGet: (r) => writeStdout(pb.AuthRoleGetResponse.encode(r.response)),
     roleList: show(pb.AuthRoleListResponse),
-    userGet: (r) => stdout(pb.AuthUserGetResponse.encode(r.response)),
+    userGet: (r) => writeStdout(pb.AuthUserGetResponse.encode(r.response)),
     userList: show(pb.AuthUserListResponse),
     authStatus: show(pb.AuthStatusResponse),
   };

@@ -1,7 +1,7 @@
 /** A scanner for expressions given by a flag. */
-import { badArgs } from '../process/exit.ts';
+import { badArgsError } from '../process/exit.ts';
 
-export class Scanner {
+export class ExpressionScanner {
   protected readonly text: string;
   protected at = 0;
   readonly #flag: string;
@@ -13,7 +13,7 @@ export class Scanner {
 
   /** @throws CommandError that names the current position */
   protected fail(what: string): never {
-    throw badArgs(`--${this.#flag}: ${what} at character ${this.at + 1}`);
+    throw badArgsError(`--${this.#flag}: ${what} at character ${this.at + 1}`);
   }
 
   /**

@@ -10,29 +10,29 @@ import {
 } from '../../api/gen/etcdserverpb.ts';
 import { Permission_Type as PermissionType, type Permission } from '../../api/gen/authpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { equalBytes, isOpenEnd, prefixEnd } from '../../base/bytes.ts';
-import { Collected, stdout } from '../process/output.ts';
+import { equalBytes, isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
+import { BufferedStdout, writeStdout } from '../process/output.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { forTerminal, fromBytes, hexText, toBytes } from '../text/quote.ts';
-import type { Format } from './kinds.ts';
+import { escapeBytesForTerminal, bytesToArgument, formatHexEscapes, argumentToBytes } from '../text/quote.ts';
+import type { OutputFormat } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 const newline = Buffer.from('\n');
-const line = (text: string): void => stdout(toBytes(`${text}\n`));
+const line = (text: string): void => writeStdout(argumentToBytes(`${text}\n`));
 
-export const hex16 = (id: bigint): string => BigInt.asUintN(64, id).toString(16).padStart(16, '0');
-export const hexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
+export const formatPaddedHexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16).padStart(16, '0');
+export const formatUnpaddedHexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
 
-export function alarmText(a: AlarmMember): string {
+export function formatAlarm(a: AlarmMember): string {
   return `${a.memberID === 0n ? '' : `memberID:${a.memberID} `}${a.alarm === 0 ? '' : `alarm:${enumName(AlarmType, a.alarm)} `}`;
 }
 
-export function simpleFormat(options: PrintOptions): Format {
+export function simpleFormat(options: PrintOptions): OutputFormat {
   // Keys and values are escaped under etcd's names too, where other output is not.
   const terminal = process.stdout.isTTY === true;
-  const shown = (b: Uint8Array): Uint8Array => (options.hex ? Buffer.from(hexText(b), 'latin1') : terminal ? forTerminal(b) : b);
-  const pair = (out: Collected, kv: KeyValue, valueOnly: boolean): void => {
+  const shown = (b: Uint8Array): Uint8Array => (options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b);
+  const pair = (out: BufferedStdout, kv: KeyValue, valueOnly: boolean): void => {
     if (!valueOnly) {
       out.bytes(shown(kv.key));
       out.bytes(newline);
@@ -40,21 +40,21 @@ export function simpleFormat(options: PrintOptions): Format {
     out.bytes(shown(kv.value));
     out.bytes(newline);
   };
-  const put = (r: PutResponse, out: Collected): void => {
+  const put = (r: PutResponse, out: BufferedStdout): void => {
     out.text('OK\n');
     if (r.prevKv !== undefined) pair(out, r.prevKv, false);
   };
-  const get = (r: RangeResponse, out: Collected): void => {
+  const get = (r: RangeResponse, out: BufferedStdout): void => {
     for (const kv of r.kvs) pair(out, kv, options.valueOnly);
   };
-  const del = (r: DeleteRangeResponse, out: Collected): void => {
+  const del = (r: DeleteRangeResponse, out: BufferedStdout): void => {
     out.text(`${r.deleted}\n`);
     for (const kv of r.prevKvs) pair(out, kv, false);
   };
   const collected =
-    <T>(show: (r: T, out: Collected) => void) =>
+    <T>(show: (r: T, out: BufferedStdout) => void) =>
     (r: T): void => {
-      const out = new Collected();
+      const out = new BufferedStdout();
       show(r, out);
       out.flush();
     };
@@ -62,7 +62,7 @@ export function simpleFormat(options: PrintOptions): Format {
     put: collected(put),
     get: collected(get),
     range: () => {
-      const out = new Collected();
+      const out = new BufferedStdout();
       return {
         pairs: (kvs) => {
           for (const kv of kvs) pair(out, kv, options.valueOnly);
@@ -88,20 +88,20 @@ export function simpleFormat(options: PrintOptions): Format {
         if (e.kv !== undefined) pair(out, e.kv, false);
       }
     }),
-    grant: (r) => line(`lease ${hex16(r.ID)} granted with TTL(${r.TTL}s)`),
-    revoke: (r) => line(`lease ${hex16(r.id)} revoked`),
-    keepAlive: (r) => line(`lease ${hex16(r.ID)} keepalived with TTL(${r.TTL})`),
+    grant: (r) => line(`lease ${formatPaddedHexId(r.ID)} granted with TTL(${r.TTL}s)`),
+    revoke: (r) => line(`lease ${formatPaddedHexId(r.id)} revoked`),
+    keepAlive: (r) => line(`lease ${formatPaddedHexId(r.ID)} keepalived with TTL(${r.TTL})`),
     timeToLive: ({ response: r, keys }) => {
-      if (r.grantedTTL === 0 && r.TTL === -1) return line(`lease ${hex16(r.ID)} already expired`);
-      const text = `lease ${hex16(r.ID)} granted with TTL(${r.grantedTTL}s), remaining(${r.TTL}s)`;
-      line(keys ? `${text}, attached keys([${r.keys.map(fromBytes).join(' ')}])` : text);
+      if (r.grantedTTL === 0 && r.TTL === -1) return line(`lease ${formatPaddedHexId(r.ID)} already expired`);
+      const text = `lease ${formatPaddedHexId(r.ID)} granted with TTL(${r.grantedTTL}s), remaining(${r.TTL}s)`;
+      line(keys ? `${text}, attached keys([${r.keys.map(bytesToArgument).join(' ')}])` : text);
     },
-    leases: (r) => stdout(`found ${r.leases.length} leases\n${r.leases.map((l) => `${hex16(l.ID)}\n`).join('')}`),
+    leases: (r) => writeStdout(`found ${r.leases.length} leases\n${r.leases.map((l) => `${formatPaddedHexId(l.ID)}\n`).join('')}`),
     memberList: (r) => {
-      stdout(
+      writeStdout(
         r.members
           .map((m) =>
-            [hexId(m.ID), m.name === '' ? 'unstarted' : 'started', m.name, m.peerURLs.join(','), m.clientURLs.join(','), m.isLearner].join(
+            [formatUnpaddedHexId(m.ID), m.name === '' ? 'unstarted' : 'started', m.name, m.peerURLs.join(','), m.clientURLs.join(','), m.isLearner].join(
               ', ',
             ),
           )
@@ -116,25 +116,25 @@ export function simpleFormat(options: PrintOptions): Format {
         if (h.error === '') line(`${h.endpoint} is healthy: successfully committed proposal: took = ${formatDuration(h.tookMs)}`);
       }
     },
-    endpointStatus: (list) => stdout(list.map((s) => `${statusCells(s.endpoint, s.status).join(', ')}\n`).join('')),
-    endpointHashKv: (list) => stdout(list.map((h) => `${h.endpoint}, ${h.hash.hash}, ${h.hash.hashRevision}\n`).join('')),
-    alarm: (r) => stdout(r.alarms.map((a) => `${alarmText(a)}\n`.replace(' \n', '\n')).join('')),
+    endpointStatus: (list) => writeStdout(list.map((s) => `${endpointStatusCells(s.endpoint, s.status).join(', ')}\n`).join('')),
+    endpointHashKv: (list) => writeStdout(list.map((h) => `${h.endpoint}, ${h.hash.hash}, ${h.hash.hashRevision}\n`).join('')),
+    alarm: (r) => writeStdout(r.alarms.map((a) => `${formatAlarm(a)}\n`.replace(' \n', '\n')).join('')),
     downgrade: (r) => line(r.words),
     authChange: (r) => line(r.words),
-    roleGet: ({ role, response }) => line(roleText(role, response.perm)),
-    roleList: (r) => stdout(r.roles.map((name) => `${name}\n`).join('')),
+    roleGet: ({ role, response }) => line(formatRole(role, response.perm)),
+    roleList: (r) => writeStdout(r.roles.map((name) => `${name}\n`).join('')),
     userGet: ({ user, response }) => line(`User: ${user}\nRoles:${response.roles.map((role) => ` ${role}`).join('')}`),
-    userList: (r) => stdout(r.users.map((name) => `${name}\n`).join('')),
+    userList: (r) => writeStdout(r.users.map((name) => `${name}\n`).join('')),
     authStatus: (r) => line(`Authentication Status: ${r.enabled}\nAuthRevision: ${r.authRevision}`),
   };
 }
 
 /** The columns of `endpoint status`. */
-export function statusCells(endpoint: string, s: StatusResponse, bytes: (size: number) => string = humanBytes): string[] {
+export function endpointStatusCells(endpoint: string, s: StatusResponse, bytes: (size: number) => string = humanBytes): string[] {
   const unused = s.dbSize === 0 ? 0 : Math.trunc((1 - s.dbSizeInUse / s.dbSize) * 100);
   return [
     endpoint,
-    hexId(s.header?.memberId ?? 0n),
+    formatUnpaddedHexId(s.header?.memberId ?? 0n),
     s.version,
     s.storageVersion,
     bytes(s.dbSize),
@@ -153,14 +153,14 @@ export function statusCells(endpoint: string, s: StatusResponse, bytes: (size: n
 }
 
 /** A role with its permissions. */
-export function roleText(role: string, permissions: readonly Permission[]): string {
+export function formatRole(role: string, permissions: readonly Permission[]): string {
   const lines = [`Role ${role}`];
   const show = (p: Permission): string => {
-    const key = fromBytes(p.key);
+    const key = bytesToArgument(p.key);
     if (p.rangeEnd.length === 0) return `\t${key}`;
-    if (isOpenEnd(p.rangeEnd)) return `\t[${key}, <open ended>`;
+    if (isUnboundedRangeEnd(p.rangeEnd)) return `\t[${key}, <open ended>`;
     const prefix = p.key.length > 0 && equalBytes(prefixEnd(p.key), p.rangeEnd) ? ` (prefix ${key})` : '';
-    return `\t[${key}, ${fromBytes(p.rangeEnd)})${prefix}`;
+    return `\t[${key}, ${bytesToArgument(p.rangeEnd)})${prefix}`;
   };
   const section = (title: string, type: number): void => {
     lines.push(title);

@@ -1,11 +1,11 @@
 /** `-w table`, for the four lists that etcdctl prints as tables. */
 import { formatDuration } from '../../base/duration.ts';
-import { box, fittedBox } from './box.ts';
-import { hexId, statusCells } from './simple.ts';
-import type { Format } from './kinds.ts';
+import { renderBoxTable, renderFittedBoxTable } from './box.ts';
+import { formatUnpaddedHexId, endpointStatusCells } from './simple.ts';
+import type { OutputFormat } from './kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
-export const statusHeader = [
+export const endpointStatusHeader = [
   'endpoint',
   'ID',
   'version',
@@ -27,13 +27,13 @@ export const statusHeader = [
 /** Wide tables are fitted to the terminal. */
 type DrawTable = (header: readonly string[], rows: readonly (readonly string[])[], wide: boolean) => void;
 
-export function tables(draw: DrawTable, bytes?: (size: number) => string): Format {
+export function createEtcdctlTableFormat(draw: DrawTable, bytes?: (size: number) => string): OutputFormat {
   return {
     memberList: (r) =>
       draw(
         ['ID', 'status', 'name', 'peer addrs', 'client addrs', 'is learner'],
         r.members.map((m) => [
-          hexId(m.ID),
+          formatUnpaddedHexId(m.ID),
           m.name === '' ? 'unstarted' : 'started',
           m.name,
           m.peerURLs.join(','),
@@ -51,13 +51,13 @@ export function tables(draw: DrawTable, bytes?: (size: number) => string): Forma
     endpointStatus: (list) =>
       list.some((s) => s.release !== undefined)
         ? draw(
-            [...statusHeader, 'tsetcd'],
-            list.map((s) => [...statusCells(s.endpoint, s.status, bytes), s.release ?? '']),
+            [...endpointStatusHeader, 'tsetcd'],
+            list.map((s) => [...endpointStatusCells(s.endpoint, s.status, bytes), s.release ?? '']),
             true,
           )
         : draw(
-            statusHeader,
-            list.map((s) => statusCells(s.endpoint, s.status, bytes)),
+            endpointStatusHeader,
+            list.map((s) => endpointStatusCells(s.endpoint, s.status, bytes)),
             true,
           ),
     endpointHashKv: (list) =>
@@ -69,6 +69,6 @@ export function tables(draw: DrawTable, bytes?: (size: number) => string): Forma
   };
 }
 
-export function tableFormat(options: PrintOptions): Format {
-  return tables((header, rows, wide) => options.page(wide ? fittedBox(header, rows, options.columns) : box(header, rows)));
+export function tableFormat(options: PrintOptions): OutputFormat {
+  return createEtcdctlTableFormat((header, rows, wide) => options.page(wide ? renderFittedBoxTable(header, rows, options.columns) : renderBoxTable(header, rows)));
 }

@@ -3,17 +3,17 @@
  * and the functions of `template-functions.ts`. Nested templates, `break` and methods are not
  * supported; lists and objects are printed as JSON. Never executes any part of the user's text.
  */
-import { Scanner } from './scanner.ts';
-import type { Tree } from '../../decode/json-text.ts';
-import { badArgs } from '../process/exit.ts';
-import type { Rendering } from './rendering.ts';
-import { isTrue, printed, templateFailure, templateFunctions, type Value } from './template-functions.ts';
+import { ExpressionScanner } from './scanner.ts';
+import type { JsonTree } from '../../decode/json-text.ts';
+import { badArgsError } from '../process/exit.ts';
+import type { OutputTemplate } from './rendering.ts';
+import { isTemplateTruthy, formatTemplateValue, templateError, templateFunctions, type TemplateValue } from './template-functions.ts';
 
 interface Operand {
   /**
    * `.` or a variable with its `$`; a literal; a function's name; or an expression in parentheses.
    */
-  readonly of: { readonly name: string } | { readonly literal: Value } | { readonly call: string } | Pipeline;
+  readonly of: { readonly name: string } | { readonly literal: TemplateValue } | { readonly call: string } | Pipeline;
   readonly fields: readonly string[];
 }
 interface Pipeline {
@@ -33,7 +33,7 @@ type Node = string | Action;
 const lengthMax = 64 * 1024;
 const depthMax = 50;
 
-class Parser extends Scanner {
+class Parser extends ExpressionScanner {
   #trimNext = false;
   /** Whether a variable is used anywhere. */
   usesVariables = false;
@@ -156,13 +156,13 @@ class Parser extends Scanner {
 
 class Evaluation {
   /** The newest variable is last; those of a block are removed at its end. */
-  readonly #variables: { readonly name: string; value: Value }[];
+  readonly #variables: { readonly name: string; value: TemplateValue }[];
 
-  constructor(root: Tree) {
+  constructor(root: JsonTree) {
     this.#variables = [{ name: '$', value: root }];
   }
 
-  text(nodes: readonly Node[], dot: Value): string {
+  text(nodes: readonly Node[], dot: TemplateValue): string {
     const outer = this.#variables.length;
     let out = '';
     for (const node of nodes) out += typeof node === 'string' ? node : this.#run(node, dot);
@@ -170,7 +170,7 @@ class Evaluation {
     return out;
   }
 
-  #run(action: Action, dot: Value): string {
+  #run(action: Action, dot: TemplateValue): string {
     const value = this.#value(action, dot);
     const { kind, variables, declares, body, otherwise } = action;
     const outer = this.#variables.length;
@@ -187,25 +187,25 @@ class Evaluation {
       return items.length > 0 ? out : this.text(otherwise, dot);
     }
     if (first !== '') this.#set(first, value, declares);
-    if (kind === 'print') return first === '' ? printed(value) : '';
-    const out = isTrue(value) ? this.text(body, kind === 'with' ? value : dot) : this.text(otherwise, dot);
+    if (kind === 'print') return first === '' ? formatTemplateValue(value) : '';
+    const out = isTemplateTruthy(value) ? this.text(body, kind === 'with' ? value : dot) : this.text(otherwise, dot);
     this.#variables.length = outer;
     return out;
   }
 
-  #set(name: string, value: Value, declares: boolean): void {
+  #set(name: string, value: TemplateValue, declares: boolean): void {
     if (declares) this.#variables.push({ name, value });
     else this.#variable(name).value = value;
   }
 
-  #variable(name: string): { value: Value } {
+  #variable(name: string): { value: TemplateValue } {
     const found = this.#variables.findLast((v) => v.name === name);
-    if (found === undefined) throw templateFailure(`there is no variable ${name}`);
+    if (found === undefined) throw templateError(`there is no variable ${name}`);
     return found;
   }
 
-  #value({ commands }: Pipeline, dot: Value): Value {
-    let piped: readonly Value[] = [];
+  #value({ commands }: Pipeline, dot: TemplateValue): TemplateValue {
+    let piped: readonly TemplateValue[] = [];
     for (const [first, ...others] of commands) {
       if (first === undefined) continue;
       const value =
@@ -217,37 +217,37 @@ class Evaluation {
     return piped[0];
   }
 
-  #operand({ of, fields }: Operand, dot: Value): Value {
-    let value: Value;
+  #operand({ of, fields }: Operand, dot: TemplateValue): TemplateValue {
+    let value: TemplateValue;
     if ('literal' in of) value = of.literal;
     else if ('commands' in of) value = this.#value(of, dot);
     else if ('call' in of) value = templateFunctions[of.call]?.([]);
     else value = of.name === '.' ? dot : this.#variable(of.name).value;
-    for (const name of fields) value = value instanceof Map ? (value as ReadonlyMap<string, Tree>).get(name) : undefined;
+    for (const name of fields) value = value instanceof Map ? (value as ReadonlyMap<string, JsonTree>).get(name) : undefined;
     return value;
   }
 }
 
-function itemsOf(v: Value): readonly (readonly [Tree, Tree])[] {
-  if (v instanceof Map) return [...(v as ReadonlyMap<string, Tree>)];
-  if (Array.isArray(v)) return (v as readonly Tree[]).map((item, i) => [i, item]);
+function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {
+  if (v instanceof Map) return [...(v as ReadonlyMap<string, JsonTree>)];
+  if (Array.isArray(v)) return (v as readonly JsonTree[]).map((item, i) => [i, item]);
   if (v === undefined || v === null) return [];
-  throw templateFailure(`range goes over lists and objects, not over ${printed(v)}`);
+  throw templateError(`range goes over lists and objects, not over ${formatTemplateValue(v)}`);
 }
 
 /** @throws CommandError for an invalid template */
-export function goTemplate(text: string): Rendering {
-  if (text.length > lengthMax) throw badArgs('--template: the template is too long');
+export function compileGoTemplate(text: string): OutputTemplate {
+  if (text.length > lengthMax) throw badArgsError('--template: the template is too long');
   const parser = new Parser(text);
   const nodes = parser.nodes();
-  return { whole: (root) => new Evaluation(root).text(nodes, root), pairs: parser.usesVariables ? undefined : byPair(nodes) };
+  return { whole: (root) => new Evaluation(root).text(nodes, root), pairs: parser.usesVariables ? undefined : perKeyValueRenderer(nodes) };
 }
 
 /**
  * If the template has a single range over `.kvs` and uses no other pairs outside it, each pair can
  * be printed as soon as it is read.
  */
-function byPair(nodes: readonly Node[]): Rendering['pairs'] {
+function perKeyValueRenderer(nodes: readonly Node[]): OutputTemplate['pairs'] {
   const fieldsOf = (node: Node): readonly string[] => {
     const [[operand, ...more] = [], ...commands] = typeof node === 'string' ? [] : node.commands;
     return operand === undefined || !('name' in operand.of) || more.length > 0 || commands.length > 0 ? [] : operand.fields;

@@ -1,11 +1,11 @@
 /** Runs the user's command for `lock NAME --` and `watch KEY --`. */
 import type { ChildProcess } from 'node:child_process';
 import { CommandError, ExitCode } from './exit.ts';
-import { exactCommand } from './raw-arguments.ts';
+import { byteExactCommand } from './raw-arguments.ts';
 import { quote } from '../text/quote.ts';
 
 /** Go's names of signals, which etcdctl prints. */
-const signalWords: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
+const goSignalNames: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
   SIGHUP: 'hangup',
   SIGINT: 'interrupt',
   SIGQUIT: 'quit',
@@ -27,9 +27,9 @@ const tooLongHint = 'an environment variable holds at most 128 KiB: read larger 
  * the calling script.
  * @returns undefined after a success, otherwise its exit code and a message
  */
-export async function runCommand(words: readonly string[], env: NodeJS.ProcessEnv): Promise<CommandError | undefined> {
+export async function runChildCommand(words: readonly string[], env: NodeJS.ProcessEnv): Promise<CommandError | undefined> {
   const { spawn } = await import('node:child_process');
-  const exact = exactCommand(words, env);
+  const exact = byteExactCommand(words, env);
   const [file = '', ...args] = exact.words;
   const notStarted = ({ code, message }: NodeJS.ErrnoException): CommandError => {
     if (code === 'ENOENT') return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
@@ -51,7 +51,7 @@ export async function runCommand(words: readonly string[], env: NodeJS.ProcessEn
   return new Promise((resolve) => {
     child.on('error', (error) => resolve(notStarted(error)));
     child.on('close', (code, signal) => {
-      if (signal !== null) resolve(new CommandError(signalExit, `signal: ${signalWords[signal] ?? signal}`));
+      if (signal !== null) resolve(new CommandError(signalExit, `signal: ${goSignalNames[signal] ?? signal}`));
       else resolve(code === 0 ? undefined : new CommandError(code ?? ExitCode.Error, `exit status ${code}`));
     });
   });

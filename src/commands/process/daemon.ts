@@ -3,16 +3,16 @@ import { splitHostPort } from '../../base/host-port.ts';
 import type { Log } from '../../base/log.ts';
 
 /** The result of a command that runs until a signal. */
-export const neverEnds = new Promise<number>(() => {});
+export const neverResolvingExitCode = new Promise<number>(() => {});
 
 /** Parses `host:port`, with IPv6 in brackets; undefined when it or the port number is invalid. */
-export function tcpAddress(text: string): { readonly host: string; readonly port: number } | undefined {
+export function parseTcpAddress(text: string): { readonly host: string; readonly port: number } | undefined {
   const at = splitHostPort(text);
   return at === undefined || at.port > 65_535 ? undefined : at;
 }
 
 /** Formats the error like Go. */
-export function listenText(error: unknown): string {
+export function formatListenError(error: unknown): string {
   const { code, address, port, message } = error as NodeJS.ErrnoException & { address?: string; port?: number };
   const words: Readonly<Record<string, string>> = {
     EADDRINUSE: 'bind: address already in use',
@@ -29,14 +29,14 @@ export function listenText(error: unknown): string {
 const isSocketFile = (error: unknown): boolean => (error as { port?: number }).port === -1;
 
 /** A plain message when the address is already in use; undefined for other errors. */
-export function takenText(error: unknown): string | undefined {
+export function addressInUseMessage(error: unknown): string | undefined {
   const { code, address = '', port } = error as NodeJS.ErrnoException & { address?: string; port?: number };
   if (code === 'EADDRINUSE' && isSocketFile(error)) return `the socket ${address} is taken by another program: a member that runs already?`;
   return code === 'EADDRINUSE' ? `port ${port} of ${address} is taken by another program: a member that runs already?` : undefined;
 }
 
 /** Tells systemd that the service is ready, if it was started by systemd. */
-export function notifyInit(log: Log, env: NodeJS.ProcessEnv = process.env): void {
+export function notifySystemdReady(log: Log, env: NodeJS.ProcessEnv = process.env): void {
   log.info('notifying init daemon');
   const socket = env.NOTIFY_SOCKET ?? '';
   const told = (): void => log.info('successfully notified init daemon');
@@ -54,7 +54,7 @@ const extensionSeconds = 120;
  * Tells systemd that the start takes longer, so that it does not end the service after
  * `TimeoutStartSec`.
  */
-export function extendStart(): void {
+export function extendSystemdStartTimeout(): void {
   const socket = process.env.NOTIFY_SOCKET ?? '';
   // If a message is lost, the next one extends the time.
   if (socket !== '')

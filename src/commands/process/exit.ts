@@ -30,7 +30,7 @@ export class CommandError extends Error {
  * Added as the cause of an error with etcd's message: an explanation for people, which is also
  * printed without a terminal.
  */
-export class Hint extends Error {
+export class ErrorHint extends Error {
   readonly hint: string;
 
   constructor(hint: string) {
@@ -39,6 +39,6 @@ export class Hint extends Error {
   }
 }
 
-export function badArgs(text: string): CommandError {
+export function badArgsError(text: string): CommandError {
   return new CommandError(ExitCode.BadArgs, text);
 }

@@ -1,7 +1,7 @@
 import { errnoText } from '../../base/errno-text.ts';
 
 /** Formats file errors like etcd's tools: `open NAME: no such file or directory`. */
-export function ioText(error: unknown): string {
+export function formatIoError(error: unknown): string {
   const e = error as NodeJS.ErrnoException;
   const what = errnoText(e.code);
   if (what === undefined || e.path === undefined) return e.message;

@@ -1,5 +1,5 @@
 /** Formats a structured log line for standard error, as in etcd's tools. */
-export function logLine(
+export function formatToolLogLine(
   level: 'debug' | 'info' | 'warn' | 'error' | 'fatal',
   msg: string,
   fields: Readonly<Record<string, unknown>> = {},

@@ -3,14 +3,14 @@
  * a slow reader simply delays them.
  *
  * A key must not be able to control the terminal on which it is listed. So control characters
- * are escaped here, for all commands and formats, and only `writeControls` can send any.
+ * are escaped here, for all commands and formats, and only `writeControlSequences` can send any.
  */
 import { read, readSync, write, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { markedEncoding } from '../../base/file-text.ts';
-import { forTerminal, fromBytes } from '../text/quote.ts';
+import { detectUtf16Bom } from '../../base/file-text.ts';
+import { escapeBytesForTerminal, bytesToArgument } from '../text/quote.ts';
 import { CommandError, ExitCode } from './exit.ts';
-import { ioText } from './io-text.ts';
+import { formatIoError } from './io-text.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */
@@ -21,7 +21,7 @@ const brokenPipeExit = 141;
 
 /** The error when standard output cannot be written, for example because of a full disk. */
 function outputFailed(error: unknown): CommandError {
-  return new CommandError(ExitCode.Error, `write standard output: ${ioText(error)}`);
+  return new CommandError(ExitCode.Error, `write standard output: ${formatIoError(error)}`);
 }
 
 function writeAll(fd: number, bytes: Uint8Array): void {
@@ -41,34 +41,34 @@ function writeAll(fd: number, bytes: Uint8Array): void {
 let isEscaping = true;
 
 /** Turned off under etcd's names, whose output is the same as etcd's everywhere. */
-export function setEscaping(on: boolean): void {
+export function setControlEscaping(on: boolean): void {
   isEscaping = on;
 }
 
 /** Whether control characters are shown as text on standard output (1) or standard error (2). */
-export const escapesControls = (fd: 1 | 2): boolean => isEscaping && isatty(fd);
+export const escapesControlChars = (fd: 1 | 2): boolean => isEscaping && isatty(fd);
 
 function bytesFor(fd: 1 | 2, data: string | Uint8Array): Uint8Array {
   const bytes = typeof data === 'string' ? Buffer.from(data, 'utf8') : data;
-  return escapesControls(fd) ? forTerminal(bytes) : bytes;
+  return escapesControlChars(fd) ? escapeBytesForTerminal(bytes) : bytes;
 }
 
-/** Writes the program's own control sequences. Any data in the text must be `terminalText`. */
-export function writeControls(fd: 1 | 2, text: string): void {
+/** Writes the program's own control sequences. Any data in the text must be `escapeTextForTerminal`. */
+export function writeControlSequences(fd: 1 | 2, text: string): void {
   writeAll(fd, Buffer.from(text, 'utf8'));
 }
 
-export function stdout(data: string | Uint8Array): void {
+export function writeStdout(data: string | Uint8Array): void {
   const bytes = bytesFor(1, data);
-  if (later === undefined) writeAll(1, bytes);
-  else later.write(bytes);
+  if (backgroundOutput === undefined) writeAll(1, bytes);
+  else backgroundOutput.write(bytes);
 }
 
 /**
  * Writes standard output in the background. A range is read at one revision, which may be compacted
  * at any time, so a slow reader must not delay the reading.
  */
-class LaterOutput {
+class BackgroundOutput {
   /** Below this many unwritten bytes, the program never waits. */
   static readonly bytesMin = 16 * 1024 * 1024;
   /**
@@ -95,7 +95,7 @@ class LaterOutput {
   #next(): void {
     const [first] = this.#queue;
     this.#writing = first !== undefined;
-    if (first === undefined) return this.#tell();
+    if (first === undefined) return this.#notify();
     write(1, first, (error, n) => {
       const code = (error as NodeJS.ErrnoException | null)?.code;
       if (code === 'EPIPE') process.exit(brokenPipeExit);
@@ -105,17 +105,17 @@ class LaterOutput {
       }
       if (error !== null) {
         this.#failure = outputFailed(error);
-        return this.#tell();
+        return this.#notify();
       }
       this.#bytes -= n;
       if (n === first.length) this.#queue.shift();
       else this.#queue[0] = first.subarray(n);
-      if (this.#bytes < LaterOutput.bytesMin) this.#tell();
+      if (this.#bytes < BackgroundOutput.bytesMin) this.#notify();
       this.#next();
     });
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const wake of this.#wake.splice(0)) wake();
   }
 
@@ -123,12 +123,12 @@ class LaterOutput {
   async room(): Promise<void> {
     while (
       this.#failure === undefined &&
-      this.#bytes >= LaterOutput.bytesMin &&
-      (this.#waited < LaterOutput.patienceMs || this.#bytes >= LaterOutput.bytesMax)
+      this.#bytes >= BackgroundOutput.bytesMin &&
+      (this.#waited < BackgroundOutput.patienceMs || this.#bytes >= BackgroundOutput.bytesMax)
     ) {
       const began = performance.now();
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, LaterOutput.patienceMs);
+        const timer = setTimeout(resolve, BackgroundOutput.patienceMs);
         this.#wake.push(() => {
           clearTimeout(timer);
           resolve();
@@ -145,30 +145,30 @@ class LaterOutput {
   }
 }
 
-let later: LaterOutput | undefined;
+let backgroundOutput: BackgroundOutput | undefined;
 
 /** Writes standard output in the background from now on; resolves when more output may follow. */
-export function outputRoom(): Promise<void> {
-  later ??= new LaterOutput();
-  return later.room();
+export function waitForStdoutCapacity(): Promise<void> {
+  backgroundOutput ??= new BackgroundOutput();
+  return backgroundOutput.room();
 }
 
 /** Resolves when everything is written. Later output is written directly again. */
-export async function outputDone(): Promise<void> {
-  const before = later;
+export async function drainStdout(): Promise<void> {
+  const before = backgroundOutput;
   try {
     await before?.drained();
   } finally {
-    later = undefined;
+    backgroundOutput = undefined;
   }
 }
 
-export function stderr(data: string | Uint8Array): void {
+export function writeStderr(data: string | Uint8Array): void {
   writeAll(2, bytesFor(2, data));
 }
 
 /** Collects small writes to standard output, for lists. */
-export class Collected {
+export class BufferedStdout {
   #parts: Uint8Array[] = [];
   #bytes = 0;
   /** Written when this many bytes are collected. */
@@ -181,7 +181,7 @@ export class Collected {
   bytes(b: Uint8Array): void {
     this.#parts.push(b);
     this.#bytes += b.length;
-    if (this.#bytes >= Collected.bytesMax) this.flush();
+    if (this.#bytes >= BufferedStdout.bytesMax) this.flush();
   }
 
   flush(): void {
@@ -189,7 +189,7 @@ export class Collected {
     const parts = this.#parts;
     this.#parts = [];
     this.#bytes = 0;
-    stdout(parts.length === 1 ? (parts[0] ?? Buffer.alloc(0)) : Buffer.concat(parts));
+    writeStdout(parts.length === 1 ? (parts[0] ?? Buffer.alloc(0)) : Buffer.concat(parts));
   }
 }
 
@@ -207,7 +207,7 @@ function readSome(chunk: Buffer): number {
 }
 
 const chunkBytes = 64 * 1024;
-const utf8Mark = Buffer.from('\ufeff', 'utf8');
+const utf8Bom = Buffer.from('\ufeff', 'utf8');
 
 /**
  * Standard input, read only as needed, so that prompts and answers alternate. All commands share
@@ -237,18 +237,18 @@ class StandardInput {
     this.#begin();
     const at = this.#left.indexOf(10);
     if (at < 0) return undefined;
-    const line = fromBytes(this.#left.subarray(0, at));
+    const line = bytesToArgument(this.#left.subarray(0, at));
     this.#left = this.#left.subarray(at + 1);
     return line;
   }
 
   #begin(): void {
-    if (this.#begun || (this.#left.length < utf8Mark.length && !this.#ended && !this.#left.includes(10))) return;
+    if (this.#begun || (this.#left.length < utf8Bom.length && !this.#ended && !this.#left.includes(10))) return;
     this.#begun = true;
     if (!this.isText) return;
-    if (markedEncoding(this.#left) !== undefined)
+    if (detectUtf16Bom(this.#left) !== undefined)
       throw new CommandError(ExitCode.InvalidInput, 'standard input is UTF-16: save the file as UTF-8');
-    if (this.#left.subarray(0, utf8Mark.length).equals(utf8Mark)) this.#left = this.#left.subarray(utf8Mark.length);
+    if (this.#left.subarray(0, utf8Bom.length).equals(utf8Bom)) this.#left = this.#left.subarray(utf8Bom.length);
   }
 
   /**
@@ -271,13 +271,13 @@ class StandardInput {
       if (line !== undefined) return line;
       if (this.#ended) return this.#left.length === 0 ? undefined : this.rest();
       const chunk = Buffer.allocUnsafe(chunkBytes);
-      this.#take(chunk, await readLater(chunk));
+      this.#take(chunk, await readSomeAsync(chunk));
     }
   }
 
   /** The rest of the input after the last line end. */
   rest(): string {
-    const text = fromBytes(this.#left);
+    const text = bytesToArgument(this.#left);
     this.#left = Buffer.alloc(0);
     return text;
   }
@@ -305,7 +305,7 @@ class StandardInput {
   }
 }
 
-function readLater(chunk: Buffer): Promise<number> {
+function readSomeAsync(chunk: Buffer): Promise<number> {
   return new Promise((resolve, reject) => {
     const attempt = (): void =>
       read(0, chunk, 0, chunk.length, null, (error, n) => {

@@ -1,32 +1,32 @@
 /** Shows long tables in a pager, if standard output is a terminal. */
 import { isatty } from 'node:tty';
-import { terminalText } from '../text/quote.ts';
-import { stdout } from './output.ts';
+import { escapeTextForTerminal } from '../text/quote.ts';
+import { writeStdout } from './output.ts';
 
-export interface PagerChoice {
+export interface PagerOptions {
   readonly env: NodeJS.ProcessEnv;
   /** False under etcd's names, and with --no-pager. */
   readonly wanted: boolean;
 }
 
 /** The command of the pager; undefined for none. An empty PAGER disables it. */
-export function pagerOf({ env, wanted }: PagerChoice): string | undefined {
+export function resolvePagerCommand({ env, wanted }: PagerOptions): string | undefined {
   if (!wanted || !isatty(1) || env['TERM'] === 'dumb') return undefined;
   const { PAGER: pager = 'less' } = env;
   return pager.trim() === '' || pager.trim() === 'cat' ? undefined : pager;
 }
 
 /** Prints a text, in the pager if there is one and the text is longer than the screen. */
-export function page(text: string, pager: string | undefined, env: NodeJS.ProcessEnv): void {
+export function printWithPager(text: string, pager: string | undefined, env: NodeJS.ProcessEnv): void {
   const rows = process.stdout.rows ?? 24;
-  if (pager === undefined || text.split('\n').length <= rows) return stdout(text);
+  if (pager === undefined || text.split('\n').length <= rows) return writeStdout(text);
   const { spawnSync } = process.getBuiltinModule('node:child_process');
   // The same options for less as in git: keep the text on the screen afterwards, and cut long
   // lines.
   const { status, error } = spawnSync('/bin/sh', ['-c', pager], {
-    input: terminalText(text),
+    input: escapeTextForTerminal(text),
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { LESS: 'FRSX', LV: '-c', ...env },
   });
-  if (status === 127 || status === 126 || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') stdout(text);
+  if (status === 127 || status === 126 || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') writeStdout(text);
 }

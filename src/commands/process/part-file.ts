@@ -3,12 +3,12 @@
  * renamed.
  */
 import { closeSync, fstatSync, fsyncSync, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
-import { wholeFileName } from './whole-file.ts';
+import { resolveAtomicWriteTarget } from './whole-file.ts';
 
 /** Another process began to write the same file; that process may still complete it. */
-export class WrittenByOther extends Error {}
+export class ConcurrentFileWriteError extends Error {}
 
-export class PartFile {
+export class AtomicFileWriter {
   /** The path that is written until `finish`. */
   readonly path: string;
   /** The final path; undefined for a pipe or device, which is written directly. */
@@ -19,7 +19,7 @@ export class PartFile {
 
   /** @throws the system's error */
   constructor(given: string) {
-    this.#name = wholeFileName(given);
+    this.#name = resolveAtomicWriteTarget(given);
     this.path = this.#name === undefined ? given : `${this.#name}.part`;
     // Delete an existing part file rather than write into it: another process that is writing it
     // continues with its own file, not with this one.
@@ -33,17 +33,17 @@ export class PartFile {
     for (let at = 0; at < bytes.length;) at += writeSync(this.#fd, bytes, at);
   }
 
-  /** Makes the file durable, and gives it its name. @throws WrittenByOther; the system's error */
+  /** Makes the file durable, and gives it its name. @throws ConcurrentFileWriteError; the system's error */
   finish(): void {
     if (this.#name === undefined) return this.#close();
     fsyncSync(this.#fd);
-    if (!this.#isOurs(this.path)) throw new WrittenByOther();
+    if (!this.#isOurs(this.path)) throw new ConcurrentFileWriteError();
     // Another process may replace the part file at any moment, but not a file whose name only this
     // process uses.
     const own = `${this.path}.${process.pid}`;
     renameSync(this.path, own);
     try {
-      if (!this.#isOurs(own)) throw new WrittenByOther();
+      if (!this.#isOurs(own)) throw new ConcurrentFileWriteError();
       renameSync(own, this.#name);
     } catch (error) {
       renameSync(own, this.path);

@@ -4,7 +4,7 @@
  */
 import { openSync } from 'node:fs';
 import { CommandError, ExitCode } from './exit.ts';
-import { stderr, stdin, stdout } from './output.ts';
+import { writeStderr, stdin, writeStdout } from './output.ts';
 
 const interrupt = 3;
 const endOfInput = 4;
@@ -14,22 +14,22 @@ const backspaces = new Set([8, 127]);
 export async function askPassword(prompt: string): Promise<string> {
   const { ReadStream, isatty } = await import('node:tty');
   if (!isatty(0)) {
-    stdout(prompt);
+    writeStdout(prompt);
     const line = stdin.next() ?? stdin.rest();
-    stdout('\n');
+    writeStdout('\n');
     return line.replace(/\r$/, '');
   }
   const fd = openSync('/dev/tty', 'r');
   const tty = new ReadStream(fd);
   // Disable the echo before printing the question, so that a fast answer is not shown.
   tty.setRawMode(true);
-  stdout(prompt);
+  writeStdout(prompt);
   try {
     return await readHidden(tty);
   } finally {
     tty.setRawMode(false);
     tty.destroy();
-    stdout('\n');
+    writeStdout('\n');
   }
 }
 
@@ -40,7 +40,7 @@ function readHidden(tty: NodeJS.ReadStream): Promise<string> {
     tty.on('data', (chunk: Buffer) => {
       for (const byte of chunk) {
         if (byte === interrupt) {
-          stderr('\n');
+          writeStderr('\n');
           tty.setRawMode(false);
           process.kill(process.pid, 'SIGINT');
           return;

@@ -3,25 +3,25 @@
  * converts them to UTF-8 and loses invalid bytes. Here, these become lone surrogates (`toBytes`).
  */
 import { readFileSync } from 'node:fs';
-import { fromBytes } from '../text/quote.ts';
+import { bytesToArgument } from '../text/quote.ts';
 
 /** The arguments. Any with a replacement character is read again from the kernel, if possible. */
-export function rawArguments(argv: readonly string[]): readonly string[] {
+export function readRawArguments(argv: readonly string[]): readonly string[] {
   if (!argv.some((a) => a.includes('\ufffd'))) return argv;
-  const own = kernelTexts('cmdline').slice(-argv.length);
+  const own = readProcStrings('cmdline').slice(-argv.length);
   return own.length === argv.length ? own : argv;
 }
 
 /** The variables; those with a replacement character are read again. */
-export function rawVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+export function readRawEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const lossy = Object.keys(env).filter((name) => env[name]?.includes('\ufffd') === true);
   if (lossy.length === 0) return env;
-  const given = new Map(kernelTexts('environ').map((text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)]));
+  const given = new Map(readProcStrings('environ').map((text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)]));
   return { ...env, ...Object.fromEntries(lossy.map((name) => [name, given.get(name) ?? env[name]])) };
 }
 
 /** The original arguments or variables from the kernel; empty if unavailable. */
-function kernelTexts(file: 'cmdline' | 'environ'): string[] {
+function readProcStrings(file: 'cmdline' | 'environ'): string[] {
   let whole: Buffer;
   try {
     whole = readFileSync(`/proc/self/${file}`);
@@ -31,7 +31,7 @@ function kernelTexts(file: 'cmdline' | 'environ'): string[] {
   const all: string[] = [];
   for (let at = 0; at < whole.length;) {
     const end = whole.indexOf(0, at);
-    all.push(fromBytes(whole.subarray(at, end < 0 ? whole.length : end)));
+    all.push(bytesToArgument(whole.subarray(at, end < 0 ? whole.length : end)));
     at = (end < 0 ? whole.length : end) + 1;
   }
   return all;
@@ -43,7 +43,7 @@ const foreign = /[\udc80-\udcff]+/;
  * A command line and variables that Node can pass on. For bytes that are not UTF-8, a shell builds
  * the exact values.
  */
-export function exactCommand(
+export function byteExactCommand(
   words: readonly string[],
   env: NodeJS.ProcessEnv,
 ): { readonly words: readonly string[]; readonly env: NodeJS.ProcessEnv } {

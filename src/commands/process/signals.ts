@@ -2,14 +2,14 @@
 import { fstatSync, readFileSync, readSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
-import { sameSignalMs } from '../../host/process.ts';
+import { signalDebounceMs } from '../../host/process.ts';
 
 /**
  * Fires at the first SIGINT or SIGTERM. A second one ends the process at once, unless it is `busy`,
  * since others must not yet get what it holds. Call this only when there is something to release;
  * until then, signals should end the process normally.
  */
-export function stopSignal(busy: () => boolean = () => false): AbortSignal {
+export function createStopSignal(busy: () => boolean = () => false): AbortSignal {
   const abort = new AbortController();
   let firstAt = 0;
   for (const name of ['SIGINT', 'SIGTERM'] as const)
@@ -17,8 +17,8 @@ export function stopSignal(busy: () => boolean = () => false): AbortSignal {
       if (!abort.signal.aborted) {
         firstAt = performance.now();
         abort.abort();
-      } else if (!busy() && performance.now() - firstAt >= sameSignalMs) {
-        forgetSignals();
+      } else if (!busy() && performance.now() - firstAt >= signalDebounceMs) {
+        removeSignalHandlers();
         process.kill(process.pid, name);
       }
     });
@@ -28,7 +28,7 @@ export function stopSignal(busy: () => boolean = () => false): AbortSignal {
 /**
  * Stops waiting for signals after a command, so that they do not affect the next one of a shell.
  */
-export function forgetSignals(): void {
+export function removeSignalHandlers(): void {
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.removeAllListeners(name);
 }
 
@@ -62,7 +62,7 @@ function parentIgnoresHangup(): boolean {
   }
 }
 
-export function aborted(signal: AbortSignal): Promise<void> {
+export function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });

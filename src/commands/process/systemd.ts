@@ -41,7 +41,7 @@ export async function notifySystemd(socket: string, state = 'READY=1'): Promise<
     ['/usr/libexec/platform-python', ['-c', python, socket]],
   ];
   if (process.platform === 'linux' && /^[/@]/.test(socket))
-    for (const [program, args] of ways) if (await sentFromHere(program, args, state)) return;
+    for (const [program, args] of ways) if (await sendViaChildSocket(program, args, state)) return;
   await new Promise<void>((resolve, reject) => {
     execFile('systemd-notify', [`--pid=${process.pid}`, state], { timeout: childMs }, (error) =>
       error === null ? resolve() : reject(error),
@@ -49,7 +49,7 @@ export async function notifySystemd(socket: string, state = 'READY=1'): Promise<
   });
 }
 
-function sentFromHere(program: string, args: readonly string[], state: string): Promise<boolean> {
+function sendViaChildSocket(program: string, args: readonly string[], state: string): Promise<boolean> {
   return new Promise((resolve) => {
     const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'ignore', 'ipc'], timeout: childMs });
     let sent = false;

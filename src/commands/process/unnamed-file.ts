@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** Returns a descriptor for reading and writing; the file's name is already deleted. */
-export function unnamedFile(): number {
+export function openAnonymousTempFile(): number {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-'));
   try {
     return openSync(join(dir, 'data'), 'w+', 0o600);

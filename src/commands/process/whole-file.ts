@@ -3,18 +3,18 @@ import { lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
 /** Resolves links, even if the target does not exist yet. */
-function behindLinks(name: string): string {
+function resolveSymlinks(name: string): string {
   const isLink = lstatSync(name, { throwIfNoEntry: false })?.isSymbolicLink() === true;
-  return isLink ? behindLinks(resolve(dirname(name), readlinkSync(name))) : name;
+  return isLink ? resolveSymlinks(resolve(dirname(name), readlinkSync(name))) : name;
 }
 
 /**
  * The path to write and rename to. For a link, this is its target. Undefined for a pipe or device,
  * which must be written directly: a rename would replace it by a file, for all users.
  */
-export function wholeFileName(name: string): string | undefined {
+export function resolveAtomicWriteTarget(name: string): string | undefined {
   const stat = statSync(name, { throwIfNoEntry: false });
-  if (stat === undefined) return behindLinks(name);
+  if (stat === undefined) return resolveSymlinks(name);
   if (stat.isFile()) return realpathSync(name);
   return stat.isDirectory() ? name : undefined;
 }

@@ -3,7 +3,7 @@
  * (`run.ts`).
  */
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { policies } from '../../client/options.ts';
+import { balancerPolicies } from '../../client/options.ts';
 
 const listenAddress = '127.0.0.1:23790';
 
@@ -20,7 +20,7 @@ const endpoints: FlagSpec = {
   usage: 'the members, comma-separated',
 };
 
-export const gateway: CommandSpec = {
+export const gatewayCommand: CommandSpec = {
   name: 'gateway',
   summary: 'Forward TCP connections to the members',
   about: ['One address in front of all members, for clients that know but one. See `gateway start`.'],
@@ -48,7 +48,7 @@ export const gateway: CommandSpec = {
   ],
 };
 
-export const grpcProxy: CommandSpec = {
+export const grpcProxyCommand: CommandSpec = {
   name: 'grpc-proxy',
   summary: 'Serve many clients with few watches and leases',
   about: ['Stands between many clients and the members and keeps the load off them. See `grpc-proxy start`.'],
@@ -87,8 +87,8 @@ export const grpcProxy: CommandSpec = {
           type: 'string',
           default: 'round-robin',
           tsetcdOnly: true,
-          complete: policies,
-          usage: `how requests spread over the members: ${policies.join(', ')}`,
+          complete: balancerPolicies,
+          usage: `how requests spread over the members: ${balancerPolicies.join(', ')}`,
         },
         {
           name: 'endpoints-auto-sync-interval',
@@ -173,4 +173,4 @@ export const grpcProxy: CommandSpec = {
   ],
 };
 
-export const proxyRoot: CommandSpec = { name: '', summary: 'The proxies of a cluster.', commands: [gateway, grpcProxy] };
+export const proxyRootCommand: CommandSpec = { name: '', summary: 'The proxies of a cluster.', commands: [gatewayCommand, grpcProxyCommand] };

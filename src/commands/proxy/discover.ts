@@ -5,12 +5,12 @@
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import type { Log } from '../../base/log.ts';
-import { discoverClients, joined, type DiscoveredEndpoint } from '../../host/srv.ts';
+import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
 
 /** How long to wait for an endpoint's certificate, ms. */
 const checkMs = 5000;
 
-export interface DiscoveryFlags {
+export interface SrvDiscoveryFlags {
   readonly domain: string;
   readonly serviceName: string;
   /** Also accepts endpoints without TLS, and checks none. */
@@ -20,7 +20,7 @@ export interface DiscoveryFlags {
 }
 
 /** Empty when no domain is given. @throws Error when the records cannot be read */
-export async function discover(flags: DiscoveryFlags, log: Log): Promise<DiscoveredEndpoint[]> {
+export async function discoverProxyEndpoints(flags: SrvDiscoveryFlags, log: Log): Promise<DiscoveredEndpoint[]> {
   const { domain } = flags;
   if (domain === '') return [];
   const found = await discoverClients(domain, flags.serviceName);
@@ -50,8 +50,8 @@ function tlsFailure({ record }: DiscoveredEndpoint, domain: string, ca: Buffer |
       socket.destroy();
       resolve(failure);
     };
-    socket.setTimeout(checkMs, () => done(`failed to connect ${joined(record)} (i/o timeout)`));
+    socket.setTimeout(checkMs, () => done(`failed to connect ${formatSrvAddress(record)} (i/o timeout)`));
     socket.once('secureConnect', () => done());
-    socket.once('error', (error) => done(`failed to connect ${joined(record)} (${error.message})`));
+    socket.once('error', (error) => done(`failed to connect ${formatSrvAddress(record)} (${error.message})`));
   });
 }

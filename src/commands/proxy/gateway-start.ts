@@ -1,14 +1,14 @@
 /** `gateway start`: creates a gateway from the flags. */
-import { createLog, openSink } from '../../host/log.ts';
+import { createLog, openLogSink } from '../../host/log.ts';
 import { onStopSignal } from '../../host/process.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { RealRandom } from '../../host/real-random.ts';
 import { lookupHost } from '../../host/srv.ts';
-import { TcpGateway, type GatewayTarget } from '../../server/proxy/tcp-gateway.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { discover } from './discover.ts';
-import { listenText, neverEnds, notifyInit, tcpAddress } from '../process/daemon.ts';
+import { TcpGateway, type TcpGatewayTarget } from '../../server/proxy/tcp-gateway.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { discoverProxyEndpoints } from './discover.ts';
+import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 
 /**
  * If the retry delay is 0, members that were down are tried again after this time, ms, as in etcd.
@@ -16,16 +16,16 @@ import { listenText, neverEnds, notifyInit, tcpAddress } from '../process/daemon
 const retryMsWhenZero = 300_000;
 
 /** Resolves with an exit code only if the gateway cannot start. */
-export async function startGateway({ flags }: Invocation): Promise<number> {
-  const log = createLog({ level: 'info', format: 'json', sinks: [openSink('default')] });
+export async function startGateway({ flags }: CommandInvocation): Promise<number> {
+  const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink('default')] });
   log.info('Running: ', { args: [process.argv[1] ?? 'etcd', ...process.argv.slice(2)] });
   const refuse = (text: string): number => {
-    stdout(text);
+    writeStdout(text);
     return 1;
   };
-  let targets: GatewayTarget[];
+  let targets: TcpGatewayTarget[];
   try {
-    const found = await discover(
+    const found = await discoverProxyEndpoints(
       {
         domain: flags.string('discovery-srv'),
         serviceName: flags.string('discovery-srv-name'),
@@ -36,19 +36,19 @@ export async function startGateway({ flags }: Invocation): Promise<number> {
     );
     targets = found.map(({ record: { target, port, priority, weight } }) => ({ host: target, port, priority, weight }));
   } catch (error) {
-    stderr(`${(error as Error).message}\n`);
+    writeStderr(`${(error as Error).message}\n`);
     return 1;
   }
   if (targets.length === 0) {
     for (const endpoint of flags.strings('endpoints')) {
       const address = /^[a-z]+:\/\/([^/]+)/.exec(endpoint)?.[1] ?? endpoint;
-      const parts = tcpAddress(address);
+      const parts = parseTcpAddress(address);
       if (parts === undefined) return refuse(`error parsing endpoint ${JSON.stringify(address)}`);
       targets.push({ ...parts, priority: 0, weight: 0 });
     }
   }
   const listenAddr = flags.string('listen-addr');
-  const listen = tcpAddress(listenAddr);
+  const listen = parseTcpAddress(listenAddr);
   if (listen === undefined) return refuse(`failed to validate listen address: ${listenAddr}\n`);
   let listenHosts: string[];
   try {
@@ -79,11 +79,11 @@ export async function startGateway({ flags }: Invocation): Promise<number> {
   try {
     await gateway.listen(listen.host, listen.port);
   } catch (error) {
-    stderr(`${listenText(error)}\n`);
+    writeStderr(`${formatListenError(error)}\n`);
     return 1;
   }
   onStopSignal(log, () => gateway.close());
-  notifyInit(log);
+  notifySystemdReady(log);
   log.info('ready to proxy client requests', { endpoints: gateway.addresses });
-  return neverEnds;
+  return neverResolvingExitCode;
 }

@@ -5,29 +5,29 @@ import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Log } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
-import { type ClientOptions, type Policy, policies } from '../../client/options.ts';
-import { createLog, type HostLog, logLevels, openSink } from '../../host/log.ts';
-import { onStopSignal, onUncaught } from '../../host/process.ts';
-import { processFigures } from '../../host/process-figures.ts';
+import { type ClientOptions, type Policy, balancerPolicies } from '../../client/options.ts';
+import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log.ts';
+import { onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
+import { processMetricReaders } from '../../host/process-figures.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import type { TlsFiles } from '../../host/tls-files.ts';
-import { cipherList, tlsVersion } from '../../server/config/tls.ts';
-import { addressOf } from '../../server/http/addresses.ts';
-import { profiles } from '../../server/http/profiles.ts';
+import { toOpenSslCipherList, parseTlsVersion } from '../../server/config/tls.ts';
+import { parseListenAddress } from '../../server/http/addresses.ts';
+import { createPprofHandler } from '../../server/http/profiles.ts';
 import { GrpcProxy } from '../../server/proxy/grpc-proxy.ts';
-import { callLog } from '../../server/proxy/call-log.ts';
-import { proxyRoutes, type ProxyPages } from '../../server/proxy/http.ts';
-import { currentTls, type ChannelTls, type TlsMaterial } from '../../wire/channel-options.ts';
-import { tlsFromFiles } from '../../wire/tls-from-files.ts';
+import { createGrpcCallLogger } from '../../server/proxy/call-log.ts';
+import { createProxyHttpHandler, type ProxyRoutesOptions } from '../../server/proxy/http.ts';
+import { reloadChannelTls, type ChannelTls, type TlsMaterial } from '../../wire/channel-options.ts';
+import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
-import { limitsAsked, type WireLimits } from '../../wire/limits.ts';
-import { Listener } from '../../wire/listener.ts';
+import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
+import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
-import type { Flags } from '../cli/flags.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr } from '../process/output.ts';
-import { discover } from './discover.ts';
-import { listenText, neverEnds, notifyInit, tcpAddress } from '../process/daemon.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr } from '../process/output.ts';
+import { discoverProxyEndpoints } from './discover.ts';
+import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 
 /** Connect timeout, ms, to a member and of the proxy to itself. */
 const dialMs = 5000;
@@ -40,51 +40,51 @@ const metricsBytesMax = 16 * 1024 * 1024;
 const metricsMs = 10_000;
 
 /** The reason why the proxy cannot start, printed on standard error; exit code 1. */
-class Refusal extends Error {}
+class ProxyStartError extends Error {}
 
 /** Resolves with an exit code only if the proxy cannot start. */
-export async function startGrpcProxy({ flags }: Invocation): Promise<number> {
-  const log = createLog({ level: flags.bool('debug') ? 'debug' : 'info', format: 'json', sinks: [openSink('default')] });
-  onUncaught(log, () => 1);
+export async function startGrpcProxy({ flags }: CommandInvocation): Promise<number> {
+  const log = createLog({ level: flags.bool('debug') ? 'debug' : 'info', format: 'json', sinks: [openLogSink('default')] });
+  exitOnUncaughtError(log, () => 1);
   try {
-    checkFlags(flags);
+    checkGrpcProxyFlags(flags);
     await start(flags, log);
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    stderr(`${error.message}\n`);
+    if (!(error instanceof ProxyStartError)) throw error;
+    writeStderr(`${error.message}\n`);
     return 1;
   }
-  return neverEnds;
+  return neverResolvingExitCode;
 }
 
-/** @throws Refusal for invalid values, before anything is opened */
-export function checkFlags(flags: Flags): void {
+/** @throws ProxyStartError for invalid values, before anything is opened */
+export function checkGrpcProxyFlags(flags: ParsedFlags): void {
   const prefix = flags.string('resolver-prefix');
   const ttl = flags.int('resolver-ttl');
-  if (prefix !== '' && ttl < 1) throw new Refusal(`invalid resolver-ttl ${ttl}`);
-  if (prefix === '' && ttl > 0) throw new Refusal(`invalid resolver-prefix ${JSON.stringify(prefix)}`);
-  if (prefix !== '' && flags.string('advertise-client-url') === '') throw new Refusal('invalid advertise-client-url ""');
+  if (prefix !== '' && ttl < 1) throw new ProxyStartError(`invalid resolver-ttl ${ttl}`);
+  if (prefix === '' && ttl > 0) throw new ProxyStartError(`invalid resolver-prefix ${JSON.stringify(prefix)}`);
+  if (prefix !== '' && flags.string('advertise-client-url') === '') throw new ProxyStartError('invalid advertise-client-url ""');
   if (flags.bool('auto-tls') && flags.int('self-signed-cert-validity') === 0)
-    throw new Refusal('selfSignedCertValidity is invalid,it should be greater than 0');
+    throw new ProxyStartError('selfSignedCertValidity is invalid,it should be greater than 0');
   const [min, max] = [version(flags, 'tls-min-version'), version(flags, 'tls-max-version')];
   if (max !== undefined && (min ?? '') > max)
-    throw new Refusal(`min version (${flags.string('tls-min-version')}) is greater than max version (${flags.string('tls-max-version')})`);
+    throw new ProxyStartError(`min version (${flags.string('tls-min-version')}) is greater than max version (${flags.string('tls-max-version')})`);
   if (min === 'TLSv1.3' && flags.strings('listen-cipher-suites').length > 0)
-    throw new Refusal('cipher suites cannot be configured when only TLS1.3 is enabled');
-  if (flags.has('balance') && !(policies as readonly string[]).includes(flags.string('balance')))
-    throw new Refusal(`invalid balance ${JSON.stringify(flags.string('balance'))} (must be one of: ${policies.join(', ')})`);
+    throw new ProxyStartError('cipher suites cannot be configured when only TLS1.3 is enabled');
+  if (flags.has('balance') && !(balancerPolicies as readonly string[]).includes(flags.string('balance')))
+    throw new ProxyStartError(`invalid balance ${JSON.stringify(flags.string('balance'))} (must be one of: ${balancerPolicies.join(', ')})`);
 }
 
-function version(flags: Flags, name: string): ReturnType<typeof tlsVersion> {
+function version(flags: ParsedFlags, name: string): ReturnType<typeof parseTlsVersion> {
   try {
-    return tlsVersion(flags.string(name));
+    return parseTlsVersion(flags.string(name));
   } catch (error) {
-    throw new Refusal(`${name} is invalid: ${(error as Error).message}`);
+    throw new ProxyStartError(`${name} is invalid: ${(error as Error).message}`);
   }
 }
 
 /** The client options for connections to the members. */
-function upstreamOptions(flags: Flags, endpoints: readonly string[], tls: ClientOptions['tls']): ClientOptions {
+function upstreamOptions(flags: ParsedFlags, endpoints: readonly string[], tls: ClientOptions['tls']): ClientOptions {
   return {
     endpoints,
     tls,
@@ -100,23 +100,23 @@ function upstreamOptions(flags: Flags, endpoints: readonly string[], tls: Client
   };
 }
 
-async function start(flags: Flags, log: ReturnType<typeof createLog>): Promise<void> {
+async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Promise<void> {
   const clock = new RealClock();
   const tls = await listenerTls(flags, log);
   if (tls !== undefined) log.info('gRPC proxy server TLS', { 'tls-info': tlsInfo(flags, ['cert-file', 'key-file', 'trusted-ca-file']) });
   const listenAddr = flags.string('listen-addr');
-  const address = tcpAddress(listenAddr);
-  if (address === undefined) throw new Refusal(`listen tcp: address ${listenAddr}: missing port in address`);
-  const endpoints = await endpointsOf(flags, log);
+  const address = parseTcpAddress(listenAddr);
+  if (address === undefined) throw new ProxyStartError(`listen tcp: address ${listenAddr}: missing port in address`);
+  const endpoints = await resolveEndpoints(flags, log);
   const upstreamTls = memberTls(flags, log);
   const advertiseClientUrl = flags.string('advertise-client-url');
   // Bind the port first, before the members are asked for anything.
-  const ready: { routes?: ReturnType<typeof proxyRoutes> } = {};
+  const ready: { routes?: ReturnType<typeof createProxyHttpHandler> } = {};
   const proxy = await GrpcProxy.open({
     client: upstreamOptions(flags, endpoints, upstreamTls),
     clock,
     log,
-    figures: processFigures,
+    figures: processMetricReaders,
     hostname: hostname(),
     namespace: flags.string('namespace'),
     leasingPrefix: flags.string('experimental-leasing-prefix'),
@@ -127,12 +127,12 @@ async function start(flags: Flags, log: ReturnType<typeof createLog>): Promise<v
     resolverTtlSeconds: flags.int('resolver-ttl'),
   });
   const observer = flags.bool('experimental-enable-grpc-logging')
-    ? callLog(proxy.metrics.observer(), log, clock)
+    ? createGrpcCallLogger(proxy.metrics.observer(), log, clock)
     : proxy.metrics.observer();
   const limits = wireLimits(flags);
   const onHandlerError = (error: unknown): void => log.error('a call failed inside the proxy', { error });
   const grpc = new GrpcServer({ table: proxy.table, limits, clock, observer, onHandlerError });
-  const listener = new Listener({
+  const listener = new ClientListener({
     grpc,
     http: (request, response) => {
       if (ready.routes !== undefined) return ready.routes(request, response);
@@ -145,24 +145,24 @@ async function start(flags: Flags, log: ReturnType<typeof createLog>): Promise<v
   try {
     await listener.listen(address);
   } catch (error) {
-    throw new Refusal(listenText(error));
+    throw new ProxyStartError(formatListenError(error));
   }
   log.info('listening for gRPC proxy client requests', { address: listenAddr });
-  const own = advertiseClientUrl === '' ? undefined : new Client(ownOptions(flags, advertiseClientUrl, tls !== undefined));
+  const own = advertiseClientUrl === '' ? undefined : new Client(selfClientOptions(flags, advertiseClientUrl, tls !== undefined));
   if (own !== undefined) log.info('create proxy client', { grpcProxyAdvertiseClientURL: advertiseClientUrl });
-  const pages: ProxyPages = {
+  const pages: ProxyRoutesOptions = {
     log,
     upstream: proxy.client,
     own,
     metrics: () => proxy.metrics.registry.text(),
-    memberMetrics: metricsOf(endpoints, upstreamTls),
-    profiles: flags.bool('enable-pprof') ? profiles({ argv: process.argv, log: levelsOf(log) }) : undefined,
+    memberMetrics: createMetricsFetcher(endpoints, upstreamTls),
+    profiles: flags.bool('enable-pprof') ? createPprofHandler({ argv: process.argv, log: logLevelControl(log) }) : undefined,
   };
   if (pages.profiles !== undefined) log.info('gRPC proxy enabled pprof', { path: '/debug/pprof' });
-  ready.routes = proxyRoutes(pages);
+  ready.routes = createProxyHttpHandler(pages);
   const metricsListener = await serveMetrics(flags, log, grpc, pages, tls);
   log.info('started gRPC proxy', { address: listenAddr });
-  notifyInit(log);
+  notifySystemdReady(log);
   onStopSignal(log, async () => {
     await Promise.all([listener.close(graceMs), metricsListener?.close(0)]);
     own?.close();
@@ -174,9 +174,9 @@ async function start(flags: Flags, log: ReturnType<typeof createLog>): Promise<v
 const defaultSendBytes = 1_572_864;
 const defaultReceiveBytes = 2 ** 31 - 1;
 
-function wireLimits(flags: Flags): WireLimits {
+function wireLimits(flags: ParsedFlags): WireLimits {
   return {
-    ...limitsAsked({
+    ...wireLimitsFromFlags({
       concurrentStreams: flags.int('max-concurrent-streams'),
       keepaliveMinMs: flags.duration('grpc-keepalive-min-time'),
       keepaliveIntervalMs: flags.duration('grpc-keepalive-interval'),
@@ -186,9 +186,9 @@ function wireLimits(flags: Flags): WireLimits {
   };
 }
 
-async function endpointsOf(flags: Flags, log: Log): Promise<readonly string[]> {
+async function resolveEndpoints(flags: ParsedFlags, log: Log): Promise<readonly string[]> {
   try {
-    const found = await discover(
+    const found = await discoverProxyEndpoints(
       {
         domain: flags.string('discovery-srv'),
         serviceName: flags.string('discovery-srv-name'),
@@ -199,21 +199,21 @@ async function endpointsOf(flags: Flags, log: Log): Promise<readonly string[]> {
     );
     if (found.length > 0) return found.map((e) => e.url);
   } catch (error) {
-    throw new Refusal((error as Error).message);
+    throw new ProxyStartError((error as Error).message);
   }
   const endpoints = flags.strings('endpoints').filter((e) => e !== '');
-  if (endpoints.length === 0) throw new Refusal('etcdclient: no available endpoints');
+  if (endpoints.length === 0) throw new ProxyStartError('etcdclient: no available endpoints');
   return endpoints;
 }
 
 // ---- TLS
 
-function tlsInfo(flags: Flags, names: readonly string[]): string {
+function tlsInfo(flags: ParsedFlags, names: readonly string[]): string {
   return names.map((n) => `${n} = ${flags.string(n)}`).join(', ');
 }
 
 /** Undefined without TLS. */
-async function listenerTls(flags: Flags, log: Log): Promise<TlsFiles | undefined> {
+async function listenerTls(flags: ParsedFlags, log: Log): Promise<TlsFiles | undefined> {
   let certFile = flags.string('cert-file');
   let keyFile = flags.string('key-file');
   const trustedCaFile = flags.string('trusted-ca-file');
@@ -222,9 +222,9 @@ async function listenerTls(flags: Flags, log: Log): Promise<TlsFiles | undefined
   const { TlsFiles } = await import('../../host/tls-files.ts');
   try {
     if (made) {
-      const { selfSigned } = await import('../../host/self-signed.ts');
+      const { ensureSelfSignedCert } = await import('../../host/self-signed.ts');
       const directory = `${flags.string('data-dir')}/fixtures/proxy`;
-      ({ certFile, keyFile } = await selfSigned(
+      ({ certFile, keyFile } = await ensureSelfSignedCert(
         directory,
         [flags.string('listen-addr')],
         flags.int('self-signed-cert-validity'),
@@ -242,14 +242,14 @@ async function listenerTls(flags: Flags, log: Log): Promise<TlsFiles | undefined
       clientCertAuth: trustedCaFile !== '',
       allowedCommonNames: [],
       allowedHostnames: [],
-      ciphers: cipherList(flags.strings('listen-cipher-suites')),
+      ciphers: toOpenSslCipherList(flags.strings('listen-cipher-suites')),
       minVersion: version(flags, 'tls-min-version') ?? 'TLSv1.2',
       maxVersion: version(flags, 'tls-max-version'),
       selfSigned: made,
       log,
     });
   } catch (error) {
-    throw new Refusal((error as Error).message);
+    throw new ProxyStartError((error as Error).message);
   }
 }
 
@@ -257,18 +257,18 @@ async function listenerTls(flags: Flags, log: Log): Promise<TlsFiles | undefined
  * TLS for connections to the members. Its certificate must have no common name, since members would
  * take that for the user of every client.
  */
-function memberTls(flags: Flags, log: Log): ChannelTls | undefined {
+function memberTls(flags: ParsedFlags, log: Log): ChannelTls | undefined {
   const [ca, cert, key] = [flags.string('cacert'), flags.string('cert'), flags.string('key')];
   const insecureSkipVerify = flags.bool('insecure-skip-tls-verify');
   if (ca === '' && cert === '' && key === '' && !insecureSkipVerify) return undefined;
-  if ((cert === '') !== (key === '')) throw new Refusal(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
+  if ((cert === '') !== (key === '')) throw new ProxyStartError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   let tls: ChannelTls;
   try {
-    tls = tlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, (material) => checkNameless(material, cert));
+    tls = loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, (material) => checkNoCommonName(material, cert));
   } catch (error) {
-    if (error instanceof Refusal) throw error;
+    if (error instanceof ProxyStartError) throw error;
     const { code, path } = error as NodeJS.ErrnoException;
-    throw new Refusal(`open ${path ?? ''}: ${code === 'ENOENT' ? 'no such file or directory' : String(code)}`);
+    throw new ProxyStartError(`open ${path ?? ''}: ${code === 'ENOENT' ? 'no such file or directory' : String(code)}`);
   }
   if (insecureSkipVerify)
     log.warn(
@@ -278,20 +278,20 @@ function memberTls(flags: Flags, log: Log): ChannelTls | undefined {
   return { ...tls, insecureSkipVerify };
 }
 
-/** @throws Refusal */
-function checkNameless({ cert }: TlsMaterial, file: string): void {
+/** @throws ProxyStartError */
+function checkNoCommonName({ cert }: TlsMaterial, file: string): void {
   if (cert === undefined) return;
   let name: string | undefined;
   try {
     name = /^CN=(.+)$/m.exec(new X509Certificate(cert).subject ?? '')?.[1];
   } catch (error) {
-    throw new Refusal(`tls: ${(error as Error).message}`);
+    throw new ProxyStartError(`tls: ${(error as Error).message}`);
   }
-  if (name !== undefined) throw new Refusal(`cert has non empty Common Name (${name}): ${file}`);
+  if (name !== undefined) throw new ProxyStartError(`cert has non empty Common Name (${name}): ${file}`);
 }
 
 /** The client options with which the proxy calls itself at its advertised address. */
-function ownOptions(flags: Flags, address: string, secure: boolean): ClientOptions {
+function selfClientOptions(flags: ParsedFlags, address: string, secure: boolean): ClientOptions {
   const ca = flags.string('trusted-ca-file');
   const [cert, key] = [flags.string('cert-file'), flags.string('key-file')];
   return {
@@ -299,14 +299,14 @@ function ownOptions(flags: Flags, address: string, secure: boolean): ClientOptio
     connect: connectHttp2,
     connectTimeoutMs: dialMs,
     // This client only checks whether the proxy answers, and need not verify its certificate.
-    tls: secure ? { ...tlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }), insecureSkipVerify: ca === '' } : undefined,
+    tls: secure ? { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }), insecureSkipVerify: ca === '' } : undefined,
   };
 }
 
 // ---- HTTP
 
 /** Reads and changes the log level, for the debug pages. */
-function levelsOf(log: HostLog): { level(): string; setLevel(level: string): boolean } {
+function logLevelControl(log: HostLog): { level(): string; setLevel(level: string): boolean } {
   return {
     level: () => log.level,
     setLevel(level) {
@@ -318,22 +318,22 @@ function levelsOf(log: HostLog): { level(): string; setLevel(level: string): boo
 }
 
 async function serveMetrics(
-  flags: Flags,
+  flags: ParsedFlags,
   log: Log,
   grpc: GrpcServer,
-  pages: ProxyPages,
+  pages: ProxyRoutesOptions,
   tls: TlsFiles | undefined,
-): Promise<Listener | undefined> {
+): Promise<ClientListener | undefined> {
   const url = flags.string('metrics-addr');
   if (url === '') return undefined;
-  if (!/^(https?|unixs?):\/\/[^/]+/.test(url)) throw new Refusal(`cannot parse ${JSON.stringify(url)}`);
+  if (!/^(https?|unixs?):\/\/[^/]+/.test(url)) throw new ProxyStartError(`cannot parse ${JSON.stringify(url)}`);
   const secured = /^(https|unixs):/.test(url);
-  if (secured && tls === undefined) throw new Refusal(`cannot listen on TLS for ${url}: KeyFile and CertFile are not presented`);
-  const listener = new Listener({ grpc, http: proxyRoutes(pages), http1Only: true, tls: secured ? tls?.listenerTls() : undefined, log });
+  if (secured && tls === undefined) throw new ProxyStartError(`cannot listen on TLS for ${url}: KeyFile and CertFile are not presented`);
+  const listener = new ClientListener({ grpc, http: createProxyHttpHandler(pages), http1Only: true, tls: secured ? tls?.listenerTls() : undefined, log });
   try {
-    await listener.listen(addressOf(url));
+    await listener.listen(parseListenAddress(url));
   } catch (error) {
-    throw new Refusal(listenText(error));
+    throw new ProxyStartError(formatListenError(error));
   }
   log.info('gRPC proxy listening for metrics', { address: url });
   log.info('gRPC proxy server metrics URL serving');
@@ -341,7 +341,7 @@ async function serveMetrics(
 }
 
 /** Fetches the metrics page of one member, always the same one. */
-function metricsOf(endpoints: readonly string[], tls: ChannelTls | undefined): (secure: boolean) => Promise<string> {
+function createMetricsFetcher(endpoints: readonly string[], tls: ChannelTls | undefined): (secure: boolean) => Promise<string> {
   const endpoint = endpoints[Math.floor(Math.random() * endpoints.length)] ?? '';
   return (secure) => {
     const url = `${/^https?:/.test(endpoint) ? '' : secure ? 'https://' : 'http://'}${endpoint}/metrics`;
@@ -357,7 +357,7 @@ function metricsOf(endpoints: readonly string[], tls: ChannelTls | undefined): (
         response.on('error', reject);
       };
       const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : Buffer.from(b));
-      const { ca, cert, key, insecureSkipVerify } = currentTls(tls) ?? {};
+      const { ca, cert, key, insecureSkipVerify } = reloadChannelTls(tls) ?? {};
       const request = url.startsWith('https:')
         ? httpsRequest(url, { ca: pem(ca), cert: pem(cert), key: pem(key), rejectUnauthorized: insecureSkipVerify !== true }, done)
         : httpRequest(url, done);

@@ -1,24 +1,24 @@
 /** Runs `tsetcd gateway` and `tsetcd grpc-proxy`, also through a link named `etcd`. */
 import { withoutTsetcdOnly, type CommandSpec } from '../cli/spec.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { runTree } from '../cli/run.ts';
-import { proxyRoot } from './commands.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { runCommandTree } from '../cli/run.ts';
+import { proxyRootCommand } from './commands.ts';
 
 /** Runs one command line. A proxy runs until a signal; everything else ends the process. */
 export async function runProxy(program: string, argv: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<void> {
   const own = program !== 'etcd';
-  const root = withRuns(proxyRoot, {
+  const root = withRuns(proxyRootCommand, {
     gateway: async (inv) => (await import('./gateway-start.ts')).startGateway(inv),
     'grpc-proxy': async (inv) => (await import('./grpc-proxy-start.ts')).startGrpcProxy(inv),
   });
   // Under etcd's name, tsetcd's own flags do not exist.
   const known = own ? root : { ...root, commands: (root.commands ?? []).map(withoutTsetcdOnly) };
-  const code = await runTree({ name: program, root: known, globals: [], env }, argv);
+  const code = await runCommandTree({ name: program, root: known, globals: [], env }, argv);
   // A running proxy never returns a code.
   process.exit(code);
 }
 
-type Run = (inv: Invocation) => Promise<number>;
+type Run = (inv: CommandInvocation) => Promise<number>;
 
 function withRuns(root: CommandSpec, runs: Readonly<Record<string, Run>>): CommandSpec {
   const commands = (root.commands ?? []).map((c) => {

@@ -2,30 +2,30 @@
  * `tsetcd server --check-config`: shows the configuration that results from a command line, the
  * environment or a config file, without starting anything.
  */
-import { defaultHost } from '../../host/default-host.ts';
-import { buildConfig } from '../../server/config/build-config.ts';
-import { envName, fileSettings, flagTable } from '../../server/config/flag-table.ts';
-import { flagText } from '../../server/config/flag-values.ts';
-import type { Options } from '../../server/config/options.ts';
+import { findDefaultRouteAddress } from '../../host/default-host.ts';
+import { buildServerConfig } from '../../server/config/build-config.ts';
+import { flagEnvVarName, configFileOnlySettings, serverFlagTable } from '../../server/config/flag-table.ts';
+import { formatServerFlagValue } from '../../server/config/flag-values.ts';
+import type { RawServerOptions } from '../../server/config/options.ts';
 
 /** Explains the configuration as text. @throws ConfigError when a member would not start */
-export function explainConfig(options: Options, given: { readonly argv: readonly string[]; readonly env: NodeJS.ProcessEnv }): string {
-  const { remarks } = buildConfig(options, defaultHost);
+export function explainConfig(options: RawServerOptions, given: { readonly argv: readonly string[]; readonly env: NodeJS.ProcessEnv }): string {
+  const { remarks } = buildServerConfig(options, findDefaultRouteAddress);
   const lines: string[] = [];
-  const flags = flagTable.filter((f) => given.argv.some((a) => a.replace(/^--?/, '').split('=', 1)[0] === f.name && a.startsWith('-')));
-  const variables = flagTable.map((f) => envName(f.name)).filter((name) => (given.env[name] ?? '') !== '');
+  const flags = serverFlagTable.filter((f) => given.argv.some((a) => a.replace(/^--?/, '').split('=', 1)[0] === f.name && a.startsWith('-')));
+  const variables = serverFlagTable.map((f) => flagEnvVarName(f.name)).filter((name) => (given.env[name] ?? '') !== '');
   if (options.configFile !== undefined) {
     lines.push(`From the file ${options.configFile}.`);
     const ignored = [...flags.filter((f) => f.name !== 'config-file').map((f) => `--${f.name}`), ...variables];
     if (ignored.length > 0) lines.push(`Ignored because of the file: ${ignored.join(', ')}.`);
   } else lines.push('From flags and the environment; there is no config file.');
-  const settings = options.configFile === undefined ? flagTable : [...flagTable, ...fileSettings].filter((f) => f.key !== undefined);
+  const settings = options.configFile === undefined ? serverFlagTable : [...serverFlagTable, ...configFileOnlySettings].filter((f) => f.key !== undefined);
   const set = settings.filter((f) => options.given.has(f.name) && f.section !== 'Meta');
   lines.push('', set.length === 0 ? 'Everything is at its default.' : 'Set:');
   for (const flag of set) {
     const value = options.values.get(flag.name);
-    const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : flagText(value);
-    const from = options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : envName(flag.name);
+    const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : formatServerFlagValue(value);
+    const from = options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : flagEnvVarName(flag.name);
     lines.push(`  ${flag.name} = ${shown}  (${from}; default ${JSON.stringify(flag.value)})`);
   }
   const warnings = remarks.filter((r) => r.level === 'warn');

@@ -1,15 +1,15 @@
 /** The client options for a discovery registry, from the `--discovery-*` flags. */
 import type { ClientOptions } from '../../client/options.ts';
 import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
-import type { TokenDiscovery } from '../../server/config/config.ts';
+import type { TokenDiscoveryConfig } from '../../server/config/config.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
-import { makeTls, splitUser } from '../cli/client-options.ts';
+import { loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
 import { CommandError } from '../process/exit.ts';
 
 /** @throws BootstrapError for files that cannot be used */
-export async function discoveryClient(discovery: TokenDiscovery): Promise<ClientOptions> {
+export async function discoveryClientOptions(discovery: TokenDiscoveryConfig): Promise<ClientOptions> {
   try {
-    const tls = makeTls({
+    const tls = loadClientTls({
       cert: discovery.certFile,
       key: discovery.keyFile,
       ca: discovery.caFile,
@@ -17,7 +17,7 @@ export async function discoveryClient(discovery: TokenDiscovery): Promise<Client
       insecureTransport: discovery.insecureTransport,
     });
     const { user, password, authToken, serverName, sendBytesMax, receiveBytesMax } = discovery;
-    const login = authToken !== '' ? { token: authToken } : user === '' ? {} : await splitUser(user, password);
+    const login = authToken !== '' ? { token: authToken } : user === '' ? {} : await resolveUserAndPassword(user, password);
     return {
       endpoints: discovery.endpoints,
       ...login,

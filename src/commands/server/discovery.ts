@@ -14,11 +14,11 @@ import { utf8Text } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
-import { joined, lookupHost, lookupSrv, type SrvRecord } from '../../host/srv.ts';
+import { formatSrvAddress, lookupHost, lookupSrv, type SrvRecord } from '../../host/srv.ts';
 import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
 import { parseInitialCluster } from '../../server/config/build-config.ts';
-import type { ServerConfig, SrvDiscovery, TokenDiscovery } from '../../server/config/config.ts';
-import { idText, memberId } from '../../server/membership/ids.ts';
+import type { ServerConfig, SrvDiscoveryConfig, TokenDiscoveryConfig } from '../../server/config/config.ts';
+import { formatIdAsHex, computeMemberId } from '../../server/membership/ids.ts';
 
 /** The registry refused this member, or is unusable. */
 export class DiscoveryError extends BootstrapError {
@@ -42,33 +42,33 @@ const membersMax = 1000;
 export async function discoverCluster(
   config: ServerConfig,
   log: Log,
-  client: (discovery: TokenDiscovery) => Promise<ClientOptions>,
+  client: (discovery: TokenDiscoveryConfig) => Promise<ClientOptions>,
 ): Promise<ServerConfig> {
   const { discovery } = config;
   if (discovery === undefined) return config;
   if (discovery.kind === 'srv') {
-    const initialCluster = await clusterOfDomain(config, discovery, log);
+    const initialCluster = await discoverBySrv(config, discovery, log);
     return Object.freeze({ ...config, initialCluster });
   }
   const own = new Map([[config.name, config.initialAdvertisePeerUrls]]);
   const initialClusterToken = discovery.token;
   if (config.initialClusterState === 'existing') return Object.freeze({ ...config, initialCluster: own, initialClusterToken });
-  const initialCluster = await clusterOfToken(config, discovery, await client(discovery), log);
+  const initialCluster = await discoverByToken(config, discovery, await client(discovery), log);
   return Object.freeze({ ...config, initialCluster, initialClusterToken });
 }
 
 // ---- SRV records
 
-async function clusterOfDomain(
+async function discoverBySrv(
   config: ServerConfig,
-  { domain, serviceName }: SrvDiscovery,
+  { domain, serviceName }: SrvDiscoveryConfig,
   log: Log,
 ): Promise<ServerConfig['initialCluster']> {
   const suffix = serviceName === '' ? '' : `-${serviceName}`;
   const own = new Map<string, string>();
   for (const url of config.initialAdvertisePeerUrls) {
     const { hostname, port, protocol } = new URL(url);
-    for (const address of await addressesOf(hostname.replace(/^\[|\]$/g, ''))) own.set(`${address} ${port}`, protocol.slice(0, -1));
+    for (const address of await resolveHost(hostname.replace(/^\[|\]$/g, ''))) own.set(`${address} ${port}`, protocol.slice(0, -1));
   }
   const found: string[] = [];
   const failures: string[] = [];
@@ -82,12 +82,12 @@ async function clusterOfDomain(
     let unnamed = 0;
     try {
       for (const record of await lookupSrv(service, domain)) {
-        const ownScheme = await ownSchemeOf(record, own);
+        const ownScheme = await matchOwnScheme(record, own);
         if (ownScheme instanceof Error) {
           failure = ownScheme.message;
           continue;
         }
-        const url = `${scheme}://${joined(record)}`;
+        const url = `${scheme}://${formatSrvAddress(record)}`;
         if (ownScheme !== undefined && ownScheme !== scheme) {
           failure = `bootstrap at ${url} from DNS for ${service} has scheme mismatch with expected peer ${config.initialAdvertisePeerUrls.join(',')}`;
           continue;
@@ -125,7 +125,7 @@ async function clusterOfDomain(
   return cluster;
 }
 
-async function addressesOf(host: string): Promise<string[]> {
+async function resolveHost(host: string): Promise<string[]> {
   if (isIP(host) !== 0) return [host];
   try {
     return await lookupHost(host);
@@ -135,7 +135,7 @@ async function addressesOf(host: string): Promise<string[]> {
 }
 
 /** The scheme of this member's own URL, if the record refers to it. */
-async function ownSchemeOf(record: SrvRecord, own: ReadonlyMap<string, string>): Promise<string | undefined | Error> {
+async function matchOwnScheme(record: SrvRecord, own: ReadonlyMap<string, string>): Promise<string | undefined | Error> {
   try {
     for (const address of await lookupHost(record.target)) {
       const scheme = own.get(`${address} ${record.port}`);
@@ -149,23 +149,23 @@ async function ownSchemeOf(record: SrvRecord, own: ReadonlyMap<string, string>):
 
 // ---- the registry
 
-interface Registered {
+interface RegistryEntry {
   readonly key: string;
   readonly value: string;
   readonly createRevision: number;
 }
 
-async function clusterOfToken(
+async function discoverByToken(
   config: ServerConfig,
-  discovery: TokenDiscovery,
+  discovery: TokenDiscoveryConfig,
   options: ClientOptions,
   plainLog: Log,
 ): Promise<ServerConfig['initialCluster']> {
   const fields = { 'discovery-token': discovery.token, 'discovery-endpoints': discovery.endpoints.join(',') };
   const log = withFields(plainLog, fields);
   const client = new Client(options);
-  const id = memberId({ peerUrls: config.initialAdvertisePeerUrls, clusterToken: discovery.token });
-  const registry = new Registry(client, discovery, `members/${idText(id)}`, log);
+  const id = computeMemberId({ peerUrls: config.initialAdvertisePeerUrls, clusterToken: discovery.token });
+  const registry = new Registry(client, discovery, `members/${formatIdAsHex(id)}`, log);
   let cluster = '';
   try {
     const own = [...config.initialAdvertisePeerUrls]
@@ -201,7 +201,7 @@ class Registry {
   readonly #timeoutMs: number;
   readonly #log: Log;
 
-  constructor(client: Client, discovery: TokenDiscovery, self: string, log: Log) {
+  constructor(client: Client, discovery: TokenDiscoveryConfig, self: string, log: Log) {
     this.#client = client;
     this.#prefix = `/_etcd/registry/${discovery.token.replace(/^\/+|\/+$/g, '')}`;
     this.#selfKey = `${this.#prefix}/${self}`;
@@ -231,11 +231,11 @@ class Registry {
    * The registered members, in order of arrival.
    * @throws DiscoveryError when this one is not among the first `size`, and cannot be any more
    */
-  async #check(): Promise<{ size: number; members: Registered[]; revision: number }> {
+  async #check(): Promise<{ size: number; members: RegistryEntry[]; revision: number }> {
     return this.#untilDone('cluster status check', async () => {
       const size = await this.#size();
       const found = await this.#client.get(`${this.#prefix}/members`, { prefix: true, timeoutMs: this.#timeoutMs });
-      const members: Registered[] = [];
+      const members: RegistryEntry[] = [];
       for (const kv of found.kvs.slice(0, membersMax)) this.#add(members, kv);
       const place = members.findIndex((m) => m.key === this.#selfKey);
       if (place < 0 ? members.length >= size : place >= size) throw new DiscoveryError('discovery: cluster is full');
@@ -252,7 +252,7 @@ class Registry {
     return size;
   }
 
-  #add(members: Registered[], kv: KeyValue): void {
+  #add(members: RegistryEntry[], kv: KeyValue): void {
     const [memberKey, memberInfo] = [utf8Text(kv.key).trim(), utf8Text(kv.value).trim()];
     const fields = { memberKey, memberInfo };
     if (!memberInfo.includes('=')) return this.#log.warn('invalid peer info returned from discovery service', fields);
@@ -262,7 +262,7 @@ class Registry {
     this.#log.info('found peer from discovery service', fields);
   }
 
-  async #wait(members: Registered[], size: number, revision: number): Promise<void> {
+  async #wait(members: RegistryEntry[], size: number, revision: number): Promise<void> {
     this.#log.info('waiting for peers from discovery service', { clusterSize: size, 'found-peers': members.length });
     for await (const { events } of this.#client.watch(`${this.#prefix}/members`, {
       prefix: true,

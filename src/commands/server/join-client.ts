@@ -5,15 +5,15 @@ import type { ClientOptions } from '../../client/options.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
 import type { JoinConfig } from '../../server/config/join.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
-import { makeTls } from '../cli/client-options.ts';
-import { passwordOfFile } from '../cli/login.ts';
+import { loadClientTls } from '../cli/client-options.ts';
+import { readPasswordFile } from '../cli/login.ts';
 import { CommandError } from '../process/exit.ts';
 import { JoinError } from './join-error.ts';
 
 const connectMs = 3000;
 
 /** @throws JoinError for unusable files, or an incomplete login */
-export async function joinClient(
+export async function joinClientOptions(
   config: ServerConfig & { readonly join: JoinConfig },
   env: Readonly<Record<string, string | undefined>>,
 ): Promise<ClientOptions> {
@@ -28,7 +28,7 @@ export async function joinClient(
     const ca = clientTls.trustedCaFile === '' ? peerTls.trustedCaFile : clientTls.trustedCaFile;
     // A member's self-signed certificate does not prove its identity.
     const unknown = clientTls.auto && clientTls.certFile === '';
-    const tls = makeTls({
+    const tls = loadClientTls({
       cert: pair[0] ?? '',
       key: pair[1] ?? '',
       ca,
@@ -37,7 +37,7 @@ export async function joinClient(
     });
     if (user !== '' && unknown)
       throw new JoinError('--join-user with --auto-tls: the password would go to whoever answers; give the members certificates');
-    const password = user === '' ? undefined : passwordFile === '' ? env['TSETCD_JOIN_PASSWORD'] : passwordOfFile(passwordFile);
+    const password = user === '' ? undefined : passwordFile === '' ? env['TSETCD_JOIN_PASSWORD'] : readPasswordFile(passwordFile);
     if (user !== '' && (password ?? '') === '')
       throw new JoinError(`no password for --join-user ${user}: set TSETCD_JOIN_PASSWORD or --join-password-file`);
     return {

@@ -3,7 +3,7 @@ import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { BackendQuota } from '../../server/apply/quota.ts';
 
-export interface QuotaProblem {
+export interface JoinQuotaProblem {
   /** `exceeded`: the data does not fit. `smaller`: it fits for now. */
   readonly kind: 'exceeded' | 'smaller';
   readonly text: string;
@@ -13,10 +13,10 @@ export interface QuotaProblem {
  * @param quotaBackendBytes  of the joining member, as configured
  * @param status  of a member of the cluster. Its quota is 0 if it reports none, and negative if it has no limit
  */
-export function checkQuota(
+export function checkJoinQuota(
   quotaBackendBytes: number,
   { dbSize, dbSizeQuota }: Pick<StatusResponse, 'dbSize' | 'dbSizeQuota'>,
-): QuotaProblem | undefined {
+): JoinQuotaProblem | undefined {
   const { limitBytes } = new BackendQuota(quotaBackendBytes, { sizeBytes: dbSize });
   if (limitBytes === Infinity || (dbSizeQuota > 0 && limitBytes >= dbSizeQuota)) return undefined;
   const remedy = `start this member with ${dbSizeQuota === 0 ? 'the same --quota-backend-bytes' : `--quota-backend-bytes=${dbSizeQuota}`} and the other settings of the existing members`;

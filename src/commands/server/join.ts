@@ -8,30 +8,30 @@ import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { type Log, silentLog } from '../../base/log.ts';
-import { compareMinors, serverVersion } from '../../base/version.ts';
+import { compareMinorVersions, etcdServerVersion } from '../../base/version.ts';
 import { Client } from '../../client/client.ts';
-import { type EtcdError, reasonOf } from '../../client/errors.ts';
-import { isLeadersError } from '../../client/leaders-error.ts';
-import { isProxyList } from '../../client/members-of.ts';
+import { type EtcdError, etcdErrorName } from '../../client/errors.ts';
+import { isForwardedPromoteError } from '../../client/leaders-error.ts';
+import { isGrpcProxyMemberList } from '../../client/members-of.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
 import type { JoinConfig } from '../../server/config/join.ts';
-import { idText } from '../../server/membership/ids.ts';
-import { tooOldToJoin, type RemoteClusterSource } from '../../server/membership/remote-cluster.ts';
-import { remoteCluster } from '../../server/peer/peer-side.ts';
+import { formatIdAsHex } from '../../server/membership/ids.ts';
+import { checkJoinableClusterVersion, type RemoteClusterSource } from '../../server/membership/remote-cluster.ts';
+import { createRemoteClusterClient } from '../../server/peer/peer-side.ts';
 import type { RunningServer } from '../../server/server.ts';
-import { openPeerTls, openTls, reservePorts } from '../../server/start/listeners.ts';
-import type { Undo } from '../../server/start/undo.ts';
-import { joinClient } from './join-client.ts';
+import { openPeerTls, openClientTls, reservePorts } from '../../server/start/listeners.ts';
+import type { CleanupStack } from '../../server/start/undo.ts';
+import { joinClientOptions } from './join-client.ts';
 import { JoinError } from './join-error.ts';
-import { checkQuota } from './join-quota.ts';
-import { missingLink, type Presence } from './missing-link.ts';
+import { checkJoinQuota } from './join-quota.ts';
+import { findMissingVoterConnection, type MemberParticipation } from './missing-link.ts';
 
 /**
  * How long to repeat a step that the cluster refuses for the same reason, ms. Members that have
  * just connected need five seconds before they count as healthy.
  */
-const patienceMs = 20_000;
+const retryTimeoutMs = 20_000;
 /** The same while another learner catches up, which may take long, ms. */
 const learnerMs = 15 * 60_000;
 const retryMs = 500;
@@ -40,7 +40,7 @@ const peerMs = 3000;
 /**
  * Time limit for a member that already has its data, and only needs the addresses of others, ms.
  */
-const lookMs = 2000;
+const memberListTimeoutMs = 2000;
 
 export interface JoinOptions {
   readonly config: ServerConfig & { readonly join: JoinConfig };
@@ -53,12 +53,12 @@ export interface JoinOptions {
  * @throws JoinError when the cluster cannot add it now
  */
 export async function joinCluster({ config, log, env }: JoinOptions): Promise<ServerConfig> {
-  const tls = await checkOwn(config);
-  const client = new Client(await joinClient(config, env));
+  const tls = await checkLocalPortsAndFiles(config);
+  const client = new Client(await joinClientOptions(config, env));
   const clock = new RealClock();
   try {
     log.info('joining a running cluster', { endpoints: config.join.endpoints, 'advertise-peer-urls': config.initialAdvertisePeerUrls });
-    return await new Joining(config, log, client, remoteCluster(config, clock, silentLog, tls)).run();
+    return await new ClusterJoiner(config, log, client, createRemoteClusterClient(config, clock, silentLog, tls)).run();
   } finally {
     client.close();
   }
@@ -68,16 +68,16 @@ export async function joinCluster({ config, log, env }: JoinOptions): Promise<Se
  * Asks the cluster for its present members, for a member whose own data may not contain them yet,
  * or may belong to another cluster.
  */
-export async function lookAtCluster({ config, env }: JoinOptions): Promise<ServerConfig> {
+export async function fetchCurrentMembership({ config, env }: JoinOptions): Promise<ServerConfig> {
   let client: Client | undefined;
   try {
-    client = new Client(await joinClient(config, env));
-    const { members, header: found } = await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: lookMs });
+    client = new Client(await joinClientOptions(config, env));
+    const { members, header: found } = await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: memberListTimeoutMs });
     // A gRPC proxy names no members, so it is as good as no answer.
-    if (isProxyList(members)) return config;
-    return Object.freeze({ ...config, initialCluster: clusterWith(config, members), join: { ...config.join, found } });
+    if (isGrpcProxyMemberList(members)) return config;
+    return Object.freeze({ ...config, initialCluster: buildInitialCluster(config, members), join: { ...config.join, found } });
   } catch (error) {
-    const isAway = !(error instanceof RpcError) || silent.includes(error.code);
+    const isAway = !(error instanceof RpcError) || noResponseCodes.includes(error.code);
     return isAway ? config : Object.freeze({ ...config, join: { ...config.join, found: { memberId: 0n, clusterId: 0n } } });
   } finally {
     client?.close();
@@ -88,14 +88,14 @@ export async function lookAtCluster({ config, env }: JoinOptions): Promise<Serve
  * Codes of calls that got no answer. All other codes are refusals, which only a running member can
  * send.
  */
-const silent: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
+const noResponseCodes: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
 
 /** Checks ports and files first, so that the cluster does not get a member that cannot start. */
-async function checkOwn(config: ServerConfig): ReturnType<typeof openPeerTls> {
-  const undo: Undo = [];
+async function checkLocalPortsAndFiles(config: ServerConfig): ReturnType<typeof openPeerTls> {
+  const undo: CleanupStack = [];
   try {
     await reservePorts(config, silentLog, undo);
-    await openTls(config, silentLog);
+    await openClientTls(config, silentLog);
     return await openPeerTls(config, silentLog);
   } finally {
     for (const close of undo.reverse()) await close();
@@ -105,13 +105,13 @@ async function checkOwn(config: ServerConfig): ReturnType<typeof openPeerTls> {
 /**
  * Why the cluster does not add the member yet. Obstacles with the same `key` have the same cause.
  */
-interface Obstacle {
+interface JoinBlocker {
   readonly key: string;
   readonly what: string;
   readonly forMs?: number;
 }
 
-class Joining {
+class ClusterJoiner {
   readonly #config: JoinOptions['config'];
   readonly #log: Log;
   readonly #client: Client;
@@ -135,16 +135,16 @@ class Joining {
         this.#log.info('waiting for the cluster', { reason: found.what });
         known = { key: found.key, since: now };
       }
-      if (now - known.since > (found.forMs ?? patienceMs)) throw new JoinError(found.what);
+      if (now - known.since > (found.forMs ?? retryTimeoutMs)) throw new JoinError(found.what);
       await new Promise((resolve) => setTimeout(resolve, retryMs));
     }
   }
 
-  async #step(): Promise<ServerConfig | Obstacle> {
+  async #step(): Promise<ServerConfig | JoinBlocker> {
     const { initialAdvertisePeerUrls: urls } = this.#config;
     try {
       const { header, members } = await this.#members();
-      if (isProxyList(members))
+      if (isGrpcProxyMemberList(members))
         throw new JoinError(
           `a gRPC proxy answers at ${this.#config.join.endpoints.join(', ')}, and does not tell who the members are: give the client URL of a member`,
         );
@@ -156,19 +156,19 @@ class Joining {
         const obstacle = await this.#mayAdd(members, header?.clusterId ?? 0n, view);
         if (obstacle !== undefined) return obstacle;
         const { member } = await this.#client.call(Cluster.memberAdd, { peerURLs: [...urls], isLearner: true }, { timeoutMs: callMs });
-        this.#log.info('the cluster has this member as a learner', { 'member-id': idText(member?.ID ?? 0n) });
+        this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
         // The next check will find this member in the list.
         return { key: 'added', what: 'its members do not know of this one yet' };
       }
-      if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(withoutData(own, this.#config));
+      if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
       // A starting member asks one of the others for the cluster's members, so that one must
       // already know of the new member.
       if (view === undefined || !view.members.some((m) => m.id === own.ID) || view.members.length !== members.length)
         return { key: 'unknown', what: 'the other members do not know of this one yet, or do not answer at their peer URLs' };
-      return Object.freeze({ ...this.#config, initialCluster: clusterWith(this.#config, members) });
+      return Object.freeze({ ...this.#config, initialCluster: buildInitialCluster(this.#config, members) });
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      return this.#obstacle(error as EtcdError);
+      return this.#classifyRefusal(error as EtcdError);
     }
   }
 
@@ -198,7 +198,7 @@ class Joining {
     const status = await this.#client.call(Maintenance.status, {}, { timeoutMs: callMs }).catch(() => undefined);
     if (status === undefined) return;
     this.#isQuotaChecked = true;
-    const problem = checkQuota(this.#config.quotaBackendBytes, status);
+    const problem = checkJoinQuota(this.#config.quotaBackendBytes, status);
     if (problem?.kind === 'exceeded') throw new JoinError(problem.text);
     if (problem !== undefined) this.#log.warn('joining with a smaller quota', { reason: problem.text });
   }
@@ -208,7 +208,7 @@ class Joining {
     members: readonly Member[],
     clusterId: bigint,
     view: Awaited<ReturnType<RemoteClusterSource['members']>>,
-  ): Promise<Obstacle | undefined> {
+  ): Promise<JoinBlocker | undefined> {
     const { name, initialAdvertisePeerUrls: urls, maxLearners } = this.#config;
     const peerUrls = members.flatMap((m) => m.peerURLs).sort();
     if (urls.some(isOwnMachine) && !peerUrls.every(isOwnMachine)) throw new JoinError(unreachableText(this.#config));
@@ -216,7 +216,7 @@ class Joining {
     if (namesake !== undefined)
       throw new JoinError(
         `the cluster has a member called ${JSON.stringify(name)} already, at ${namesake.peerURLs.join(',')}: give this one another --name; ` +
-          `if it takes the place of that one, first: tsetcd member remove ${idText(namesake.ID)}`,
+          `if it takes the place of that one, first: tsetcd member remove ${formatIdAsHex(namesake.ID)}`,
       );
     const learners = members.filter((m) => m.isLearner && m.name !== '');
     if (learners.length >= maxLearners) {
@@ -226,11 +226,11 @@ class Joining {
       if (away !== undefined)
         return {
           key: `away ${away.ID}`,
-          what: `${away.name} is a learner, and gives no answer at ${away.peerURLs.join(',')}: start it again, or take it out with tsetcd member remove ${idText(away.ID)}`,
+          what: `${away.name} is a learner, and gives no answer at ${away.peerURLs.join(',')}: start it again, or take it out with tsetcd member remove ${formatIdAsHex(away.ID)}`,
         };
       return {
         key: 'learner',
-        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): tsetcd member promote ${idText(learners[0]?.ID ?? 0n)} gives it its vote`,
+        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)} gives it its vote`,
         forMs: learnerMs,
       };
     }
@@ -239,8 +239,8 @@ class Joining {
       return {
         key: `unstarted ${unstarted.ID}`,
         what:
-          `member ${idText(unstarted.ID)} at ${unstarted.peerURLs.join(',')} was added and has not started: ` +
-          `start it, or tsetcd member remove ${idText(unstarted.ID)}`,
+          `member ${formatIdAsHex(unstarted.ID)} at ${unstarted.peerURLs.join(',')} was added and has not started: ` +
+          `start it, or tsetcd member remove ${formatIdAsHex(unstarted.ID)}`,
       };
     if (view === undefined)
       return {
@@ -251,22 +251,22 @@ class Joining {
       throw new JoinError(
         `the peer URLs ${peerUrls.join(', ')} lead from here to another cluster than ${this.#config.join.endpoints.join(', ')}`,
       );
-    return this.#versionFits(peerUrls);
+    return this.#checkVersion(peerUrls);
   }
 
-  async #versionFits(peerUrls: readonly string[]): Promise<Obstacle | undefined> {
+  async #checkVersion(peerUrls: readonly string[]): Promise<JoinBlocker | undefined> {
     const { cluster = 'not_decided' } = (await this.#remote.version(peerUrls, peerMs)) ?? {};
     if (cluster === 'not_decided') return { key: 'version', what: 'its members have not agreed on a version yet' };
-    const tooOld = tooOldToJoin(cluster);
+    const tooOld = checkJoinableClusterVersion(cluster);
     if (tooOld !== undefined) throw new JoinError(tooOld);
-    if (compareMinors(cluster, serverVersion) > 0 && !(await this.#remote.downgradeEnabled(peerUrls, peerMs)))
-      throw new JoinError(`the cluster is at version ${cluster}, and this program at ${serverVersion}: it takes one that is as new`);
+    if (compareMinorVersions(cluster, etcdServerVersion) > 0 && !(await this.#remote.downgradeEnabled(peerUrls, peerMs)))
+      throw new JoinError(`the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: it takes one that is as new`);
     return undefined;
   }
 
   /** @throws JoinError for a refusal that will not pass */
-  async #obstacle(error: EtcdError): Promise<Obstacle> {
-    const reason = reasonOf(error.status);
+  async #classifyRefusal(error: EtcdError): Promise<JoinBlocker> {
+    const reason = etcdErrorName(error.status);
     const what = error.message.replace(/^etcdserver: /, '');
     switch (reason) {
       case 'tooManyLearners':
@@ -274,7 +274,7 @@ class Joining {
       case 'unhealthy':
       case 'memberNotEnoughStarted':
       case 'memberNotEnoughStartedUnknown':
-        return { key: reason, what: `one more failure could stop it (${what}). ${await this.#whoIsAway()}` };
+        return { key: reason, what: `one more failure could stop it (${what}). ${await this.#describeDownMembers()}` };
       case 'userEmpty':
       case 'userNotFound':
       case 'permissionDenied':
@@ -303,15 +303,15 @@ class Joining {
     throw new JoinError(what);
   }
 
-  async #whoIsAway(): Promise<string> {
+  async #describeDownMembers(): Promise<string> {
     const { members } = await this.#client
       .call(Cluster.memberList, { linearizable: false }, { timeoutMs: callMs })
       .catch(() => ({ members: [] as Member[] }));
     const answers = await Promise.all(members.map((m) => this.#remote.version(m.peerURLs, peerMs)));
     const away = members.filter((_, i) => answers[i] === undefined);
     if (away.length === 0) return 'All its members answer; they may have met only now.';
-    const names = away.map((m) => `${m.name === '' ? idText(m.ID) : m.name} (${m.peerURLs.join(',')})`);
-    return `No answer from ${names.join(', ')}: start it again, or take it out with tsetcd member remove ${idText(away[0]?.ID ?? 0n)}`;
+    const names = away.map((m) => `${m.name === '' ? formatIdAsHex(m.ID) : m.name} (${m.peerURLs.join(',')})`);
+    return `No answer from ${names.join(', ')}: start it again, or take it out with tsetcd member remove ${formatIdAsHex(away[0]?.ID ?? 0n)}`;
   }
 }
 
@@ -323,17 +323,17 @@ const isOwnMachine = (url: string): boolean => /^(unixs?:|https?:\/\/(localhost|
  * Peer URLs by name. Two other members may have the same name. Their names only have to differ
  * here, so the second one is listed by its id.
  */
-function clusterWith(config: ServerConfig, members: readonly Member[]): ServerConfig['initialCluster'] {
+function buildInitialCluster(config: ServerConfig, members: readonly Member[]): ServerConfig['initialCluster'] {
   const cluster = new Map([[config.name, config.initialAdvertisePeerUrls]]);
   for (const m of members) {
     if (sameUrls(m.peerURLs, config.initialAdvertisePeerUrls)) continue;
-    cluster.set(m.name === '' || cluster.has(m.name) ? idText(m.ID) : m.name, [...m.peerURLs].sort());
+    cluster.set(m.name === '' || cluster.has(m.name) ? formatIdAsHex(m.ID) : m.name, [...m.peerURLs].sort());
   }
   return cluster;
 }
 
-function withoutData(own: Member, { dataDir }: ServerConfig): string {
-  const id = idText(own.ID);
+function missingDataMessage(own: Member, { dataDir }: ServerConfig): string {
+  const id = formatIdAsHex(own.ID);
   return (
     `member ${id} (${own.name}) has served at these peer URLs already, but there is no data in ${dataDir}: writes that it acknowledged could be lost. ` +
     `Start it with its data, or take it out and start this one again: tsetcd member remove ${id}`
@@ -349,23 +349,23 @@ function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerCon
 }
 
 /** Refusals after which repeating the request is useless. */
-const final: readonly Status[] = [errors.stopped, errors.memberNotFound, errors.memberNotLearner];
+const permanentErrors: readonly Status[] = [errors.stopped, errors.memberNotFound, errors.memberNotLearner];
 
 /**
  * How long a member must run before it becomes the second voter, ms. With two voters, both are
  * needed. A second member that is only a trial, fails in its first minute or restarts repeatedly
  * must not stop the first one.
  */
-const provenMs = 30_000;
+const secondVoterUptimeMs = 30_000;
 
 /** How long other members may take to connect with one that has started before a missing connection is reported, ms. */
 const connectMs = 3000;
 
-export interface VoteOptions {
+export interface SelfPromotionOptions {
   /** How long to wait before it becomes the second voter, ms. */
   readonly waitMs?: number;
   /** Tells which members take part in the cluster. */
-  readonly present?: () => Promise<readonly Presence[] | undefined>;
+  readonly present?: () => Promise<readonly MemberParticipation[] | undefined>;
   /** The peer URLs in this member's settings. */
   readonly advertised?: readonly string[];
 }
@@ -375,8 +375,8 @@ export interface VoteOptions {
  * no login, since members ask each other directly. First, all voters that run have to be connected with
  * it, in both directions.
  */
-export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log, options: VoteOptions = {}): void {
-  const { waitMs = provenMs, present = () => Promise.resolve(undefined), advertised } = options;
+export function requestPromotionToVoter({ member }: Pick<RunningServer, 'member'>, log: Log, options: SelfPromotionOptions = {}): void {
+  const { waitMs = secondVoterUptimeMs, present = () => Promise.resolve(undefined), advertised } = options;
   if (!member.isLearner) return;
   const began = performance.now();
   let told = '';
@@ -387,14 +387,14 @@ export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log,
   log.info('this member is a learner, and gets its vote when it has caught up');
   const ask = async (): Promise<void> => {
     if (member.stopped) return;
-    const missing = await missingLink(member, present);
+    const missing = await findMissingVoterConnection(member, present);
     if (missing !== undefined) {
       // A member that has just started is still connecting.
-      if (performance.now() - began >= connectMs) tell(`${missing}${correctionText(member, advertised)}`);
+      if (performance.now() - began >= connectMs) tell(`${missing}${peerUrlUpdateHint(member, advertised)}`);
       again();
       return;
     }
-    const isSecond = wouldBeSecond(member);
+    const isSecond = wouldBeSecondVoter(member);
     if (isSecond && performance.now() - began < waitMs) {
       tell(
         `the cluster has one voter, and of two both are needed: it has to run for ${waitMs / 1000} s first, or a third member has to join`,
@@ -408,10 +408,10 @@ export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log,
         if (isSecond) log.warn('from now on the cluster needs both of its members to write: let a third one join, so that one may fail');
         return;
       }
-      if (final.some((e) => e.message === error.message)) return;
+      if (permanentErrors.some((e) => e.message === error.message)) return;
       tell(
-        isLeadersError(new RpcError(error))
-          ? `${error.message}: an etcd that leads may want a login for it: tsetcd member promote ${idText(member.memberId)} --user=root`
+        isForwardedPromoteError(new RpcError(error))
+          ? `${error.message}: an etcd that leads may want a login for it: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
           : error.message,
       );
       again();
@@ -422,14 +422,14 @@ export function becomeVoter({ member }: Pick<RunningServer, 'member'>, log: Log,
 }
 
 /** Says how to change the peer URLs, if the settings have others by now than the cluster. */
-function correctionText({ cluster, memberId }: RunningServer['member'], advertised: readonly string[] | undefined): string {
+function peerUrlUpdateHint({ cluster, memberId }: RunningServer['member'], advertised: readonly string[] | undefined): string {
   const known = cluster.member(memberId)?.peerUrls;
   if (advertised === undefined || known === undefined || sameUrls(known, advertised)) return '';
-  return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${idText(memberId)} --peer-urls=${advertised.join(',')}`;
+  return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=${advertised.join(',')}`;
 }
 
 /** Whether there is only one voter, and no third member running that will get a vote, too. */
-function wouldBeSecond(member: RunningServer['member']): boolean {
+function wouldBeSecondVoter(member: RunningServer['member']): boolean {
   const others = member.cluster.members().filter((m) => m.id !== member.memberId);
   return others.filter((m) => !m.isLearner).length === 1 && !others.some((m) => m.isLearner && member.isConnectedWith(m.id));
 }

@@ -4,21 +4,21 @@
  * can this one if it leads.
  */
 import type { MemberPresence } from '../../client/presence.ts';
-import { whoIsThere } from '../../client/who-is-there.ts';
+import { checkCluster } from '../../client/who-is-there.ts';
 import type { Member } from '../../server/consensus/member.ts';
-import { idText } from '../../server/membership/ids.ts';
+import { formatIdAsHex } from '../../server/membership/ids.ts';
 import type { JoinOptions } from './join.ts';
-import { joinClient } from './join-client.ts';
+import { joinClientOptions } from './join-client.ts';
 
 /** How long to wait for the answer of one member, ms. */
 const probeMs = 3000;
 
-export type Presence = Pick<MemberPresence, 'id' | 'takesPart'>;
+export type MemberParticipation = Pick<MemberPresence, 'id' | 'takesPart'>;
 
 /** Asks the cluster which of its members take part; undefined without an answer. */
-export async function presentMembers({ config, env }: Pick<JoinOptions, 'config' | 'env'>): Promise<readonly Presence[] | undefined> {
+export async function fetchMemberParticipation({ config, env }: Pick<JoinOptions, 'config' | 'env'>): Promise<readonly MemberParticipation[] | undefined> {
   try {
-    return (await whoIsThere(await joinClient(config, env), { timeoutMs: probeMs })).members;
+    return (await checkCluster(await joinClientOptions(config, env), { timeoutMs: probeMs })).members;
   } catch {
     return undefined;
   }
@@ -30,9 +30,9 @@ export async function presentMembers({ config, env }: Pick<JoinOptions, 'config'
  * @param present  called only if this member hears nothing from some voter. One that is down must not keep
  * this member from its vote, which may be meant to replace it
  */
-export async function missingLink(
+export async function findMissingVoterConnection(
   member: Pick<Member, 'memberId' | 'cluster' | 'linkWith'>,
-  present: () => Promise<readonly Presence[] | undefined>,
+  present: () => Promise<readonly MemberParticipation[] | undefined>,
 ): Promise<string | undefined> {
   const links = member.cluster
     .members()
@@ -45,7 +45,7 @@ export async function missingLink(
   const found = links.find(({ m, reaches, isReached }) => reaches || (running?.has(m.id) ?? isReached));
   if (found === undefined) return undefined;
   const { m, reaches, isReached } = found;
-  const name = m.name === '' ? idText(m.id) : m.name;
+  const name = m.name === '' ? formatIdAsHex(m.id) : m.name;
   const own = member.cluster.member(member.memberId)?.peerUrls ?? [];
   const missing = [
     ...(reaches ? [] : [`this member does not reach ${name} at ${m.peerUrls.join(', ')}`]),

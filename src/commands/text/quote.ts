@@ -3,17 +3,17 @@
  * are not UTF-8.
  */
 import { asBuffer } from '../../base/bytes.ts';
-import { goQuoted, runeLength } from '../../base/go-escapes.ts';
+import { goQuote, utf8RuneLength } from '../../base/go-escapes.ts';
 
 /** Quotes a value like Go: escapes unprintable characters and bytes that are not UTF-8. */
 export function quote(value: Uint8Array | string): string {
-  return goQuoted(typeof value === 'string' ? toBytes(value) : value);
+  return goQuote(typeof value === 'string' ? argumentToBytes(value) : value);
 }
 
 /** Whether bytes are valid UTF-8. */
-export function isText(b: Uint8Array): boolean {
+export function isValidUtf8(b: Uint8Array): boolean {
   for (let i = 0; i < b.length;) {
-    const n = runeLength(b, i);
+    const n = utf8RuneLength(b, i);
     if (n === 0) return false;
     i += n;
   }
@@ -24,14 +24,14 @@ export function isText(b: Uint8Array): boolean {
  * For people: printable text, and JSON, unchanged; everything else quoted, including text that
  * begins with a quote and could be mistaken for quoted text.
  */
-export function printable(bytes: Uint8Array): string {
+export function quoteIfUnprintable(bytes: Uint8Array): string {
   const quoted = quote(bytes);
-  const text = fromBytes(bytes);
+  const text = bytesToArgument(bytes);
   return !text.startsWith('"') && quoted.slice(1, -1) === text.replace(/["\\]/g, '\\$&') ? text : quoted;
 }
 
 /** `\x61\x62`, as `--hex` prints. */
-export function hexText(bytes: Uint8Array): string {
+export function formatHexEscapes(bytes: Uint8Array): string {
   let out = '';
   for (const b of bytes) out += b < 16 ? `\\x0${b.toString(16)}` : `\\x${b.toString(16)}`;
   return out;
@@ -41,7 +41,7 @@ export function hexText(bytes: Uint8Array): string {
  * The bytes of an argument. A byte that was not valid UTF-8 on the command line is represented by
  * the lone surrogate U+DC80 + (byte − 0x80), which valid text cannot contain.
  */
-export function toBytes(text: string): Uint8Array {
+export function argumentToBytes(text: string): Uint8Array {
   if (!/[\udc80-\udcff]/.test(text)) return Buffer.from(text, 'utf8');
   const parts: Buffer[] = [];
   for (const char of text) {
@@ -51,13 +51,13 @@ export function toBytes(text: string): Uint8Array {
   return Buffer.concat(parts);
 }
 
-/** The opposite of `toBytes`. */
-export function fromBytes(bytes: Uint8Array): string {
+/** The opposite of `argumentToBytes`. */
+export function bytesToArgument(bytes: Uint8Array): string {
   const b = asBuffer(bytes);
   let out = '';
   let start = 0;
   for (let i = 0; i < b.length;) {
-    const length = runeLength(b, i);
+    const length = utf8RuneLength(b, i);
     if (length > 0) {
       i += length;
       continue;
@@ -79,13 +79,13 @@ const controls =
  * Bytes for a terminal: control characters, which could move the cursor or change settings, are
  * shown like `\\x1b`. Pipes get the bytes unchanged.
  */
-export function forTerminal(bytes: Uint8Array): Uint8Array {
+export function escapeBytesForTerminal(bytes: Uint8Array): Uint8Array {
   const text = asBuffer(bytes).toString('latin1');
-  const safe = text.replace(controls, (match, character?: string) => character ?? hexText(Buffer.from(match, 'latin1')));
+  const safe = text.replace(controls, (match, character?: string) => character ?? formatHexEscapes(Buffer.from(match, 'latin1')));
   return safe === text ? bytes : Buffer.from(safe, 'latin1');
 }
 
-/** `forTerminal` for a text. */
-export function terminalText(text: string): string {
-  return asBuffer(forTerminal(toBytes(text))).toString('utf8');
+/** `escapeBytesForTerminal` for a text. */
+export function escapeTextForTerminal(text: string): string {
+  return asBuffer(escapeBytesForTerminal(argumentToBytes(text))).toString('utf8');
 }

@@ -7,7 +7,7 @@ const minuteMs = 60_000;
 const hourMs = 3_600_000;
 const dayMs = 86_400_000;
 
-export const localZone: TimeZone = (epochMs) => -new Date(epochMs).getTimezoneOffset() * minuteMs;
+export const localTimeZone: TimeZone = (epochMs) => -new Date(epochMs).getTimezoneOffset() * minuteMs;
 
 /** The abbreviations that `date` prints, by their offset in hours. Some stand for several zones. */
 const abbreviations: readonly (readonly [hours: number, names: string])[] = [
@@ -46,14 +46,14 @@ const abbreviations: readonly (readonly [hours: number, names: string])[] = [
  * @param nearMs  the approximate instant, for the local offset
  */
 export function parseTimeZone(text: string, nearMs: number): TimeZone | undefined {
-  if (text === '') return localZone;
+  if (text === '') return localTimeZone;
   const [, sign, hours = '', minutes = '0'] =
     /^(?:UTC|GMT)? ?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: (?:[A-Z]{2,5}|[+-]\d{2,4})|\[[\w/+-]+\])?$/i.exec(text) ?? [];
   if (sign !== undefined) return () => (sign === '-' ? -1 : 1) * (Number(hours) * hourMs + Number(minutes) * minuteMs);
   if (text.includes('/')) return namedZone(text);
-  const local = [localZone(nearMs - dayMs), localZone(nearMs + dayMs)];
+  const local = [localTimeZone(nearMs - dayMs), localTimeZone(nearMs + dayMs)];
   // Manila's clocks show PST, too.
-  if (/^PST$/i.test(text) && Intl.DateTimeFormat().resolvedOptions().timeZone === 'Asia/Manila') return localZone;
+  if (/^PST$/i.test(text) && Intl.DateTimeFormat().resolvedOptions().timeZone === 'Asia/Manila') return localTimeZone;
   const offsets = abbreviations.filter(([, names]) => names.split(' ').includes(text.toUpperCase())).map(([h]) => h * hourMs);
   const offsetMs = offsets.length === 1 ? offsets[0] : offsets.find((one) => local.includes(one));
   return offsetMs === undefined ? undefined : () => offsetMs;
@@ -78,7 +78,7 @@ function namedZone(timeZone: string): TimeZone | undefined {
  *
  * @param wallMs  the date and time, read as UTC
  */
-export function instantsAt(wallMs: number, zone: TimeZone): number[] {
+export function wallTimeToInstants(wallMs: number, zone: TimeZone): number[] {
   const offsets = new Set([zone(wallMs - dayMs), zone(wallMs + dayMs)]);
   return [...offsets]
     .filter((offsetMs) => zone(wallMs - offsetMs) === offsetMs)

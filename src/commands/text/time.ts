@@ -5,8 +5,8 @@
  * A time without a zone is local. Missing leading parts (the year, or the whole date) mean the most
  * recent such time; a missing time of day means the start of the day.
  */
-import { NumberError, parseDuration } from './go-numbers.ts';
-import { instantsAt, parseTimeZone, type TimeZone } from './time-zone.ts';
+import { NumberParseError, parseDuration } from './go-numbers.ts';
+import { wallTimeToInstants, parseTimeZone, type TimeZone } from './time-zone.ts';
 
 export interface PointInTime {
   readonly epochMs: number;
@@ -14,10 +14,10 @@ export interface PointInTime {
   readonly agoMs?: number;
 }
 
-export class TimeError extends Error {
+export class TimeParseError extends Error {
   readonly code: 'invalid' | 'unknown-zone' | 'repeated' | 'skipped';
 
-  constructor(code: TimeError['code'], message: string) {
+  constructor(code: TimeParseError['code'], message: string) {
     super(message);
     this.code = code;
   }
@@ -29,7 +29,7 @@ const textCharsMax = 200;
 /** The 29th of February recurs within this many years. */
 const yearsBackMax = 8;
 
-/** @throws TimeError */
+/** @throws TimeParseError */
 export function parseTime(given: string, nowMs: number): PointInTime {
   const quoted = JSON.stringify(given);
   const text = given.length > textCharsMax ? '' : normalize(given);
@@ -38,17 +38,17 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   const agoMs = parseAge(text);
   if (agoMs !== undefined) return { epochMs: nowMs - agoMs, agoMs };
 
-  const invalid = new TimeError('invalid', `${quoted} is not a valid time: write 10m, 14:30, 2026-03-01 10:00 or 2026-03-01T10:00:00Z`);
+  const invalid = new TimeParseError('invalid', `${quoted} is not a valid time: write 10m, 14:30, 2026-03-01 10:00 or 2026-03-01T10:00:00Z`);
   const fields = splitFields(text);
   const date = fields === undefined ? undefined : parseDate(fields.date);
   // Programs disagree on whether `yesterday` alone is midnight or 24 hours ago.
   if (fields === undefined || date === undefined || (date.daysAgo !== undefined && fields.clockMs === undefined)) throw invalid;
   const zone = parseTimeZone(fields.zone, date.year === undefined ? nowMs : Date.UTC(date.year, (date.month ?? 1) - 1, date.day));
   if (zone === undefined)
-    throw new TimeError('unknown-zone', `${quoted} has an unknown or ambiguous time zone: use Z for UTC, or an offset such as +01:00`);
+    throw new TimeParseError('unknown-zone', `${quoted} has an unknown or ambiguous time zone: use Z for UTC, or an offset such as +01:00`);
 
   const days = candidateDays(date, zone, nowMs);
-  const instants = days.flatMap((startMs) => instantsAt(startMs + (fields.clockMs ?? 0), zone));
+  const instants = days.flatMap((startMs) => wallTimeToInstants(startMs + (fields.clockMs ?? 0), zone));
   const [day] = days;
   if (day === undefined) throw invalid;
   if (date.year === undefined && date.daysAgo === undefined) {
@@ -63,7 +63,7 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   if (first !== undefined && second === undefined) return { epochMs: first };
   const code = first === undefined ? 'skipped' : 'repeated';
   const example = new Date(second ?? byOldOffset).toISOString().replace('.000', '');
-  throw new TimeError(code, `${quoted} was ${code} when the clocks changed: add a time zone, such as ${example}`);
+  throw new TimeParseError(code, `${quoted} was ${code} when the clocks changed: add a time zone, such as ${example}`);
 }
 
 /** Removes what is copied along with a time, and rewrites compact forms. */
@@ -104,7 +104,7 @@ function parseAge(text: string): number | undefined {
   try {
     return Math.abs(parseDuration(duration));
   } catch (error) {
-    if (error instanceof NumberError) return undefined;
+    if (error instanceof NumberParseError) return undefined;
     throw error;
   }
 }

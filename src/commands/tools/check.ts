@@ -1,15 +1,15 @@
 import { KV, Maintenance } from '../../api/gen/methods.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptions } from '../cli/client-options.ts';
-import { guardFlags, mayDo } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stdout } from '../process/output.ts';
-import { progress } from '../cli/progress.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStdout } from '../process/output.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { clientOf } from '../cluster/each-endpoint.ts';
+import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/keys.ts';
-import { quote, toBytes } from '../text/quote.ts';
-import { runLoad, type LoadResult } from './load.ts';
+import { quote, argumentToBytes } from '../text/quote.ts';
+import { runWriteLoad, type WriteLoadResult } from './load.ts';
 
 type Size = 's' | 'm' | 'l' | 'xl';
 const sizes: Readonly<Record<string, Size>> = { s: 's', small: 's', m: 'm', medium: 'm', l: 'l', large: 'l', xl: 'xl', xLarge: 'xl' };
@@ -36,45 +36,45 @@ const rateShare = 0.9;
 const slowestMax = 0.5;
 const stddevMax = 0.1;
 
-function sizeOf(inv: Invocation): Size {
+function parseLoadSize(inv: CommandInvocation): Size {
   const text = inv.flags.string('load');
   const size = Object.hasOwn(sizes, text) ? sizes[text] : undefined;
   if (size === undefined) throw new CommandError(ExitCode.BadFeature, `unknown load option ${text}`);
   return size;
 }
 
-async function refuseUsedPrefix(inv: Invocation, prefix: string, text: string): Promise<void> {
-  const found = await inv.call(KV.range, { ...prefixRange(toBytes(prefix)), limit: 1, keysOnly: true });
+async function refuseUsedPrefix(inv: CommandInvocation, prefix: string, text: string): Promise<void> {
+  const found = await inv.call(KV.range, { ...prefixRange(argumentToBytes(prefix)), limit: 1, keysOnly: true });
   if (found.kvs.length > 0) throw new CommandError(ExitCode.InvalidInput, text);
 }
 
 /** Deletes the written keys, and compacts and defragments if the flags say so. */
-async function cleanUp(inv: Invocation, prefix: string): Promise<void> {
+async function cleanUp(inv: CommandInvocation, prefix: string): Promise<void> {
   const long = { timeoutMs: undefined };
-  const deleted = await inv.call(KV.deleteRange, prefixRange(toBytes(prefix)), long);
+  const deleted = await inv.call(KV.deleteRange, prefixRange(argumentToBytes(prefix)), long);
   const revision = deleted.header?.revision ?? 0;
   if (inv.flags.bool('auto-compact')) {
     await inv.call(KV.compact, { revision, physical: true }, long);
-    stdout(`Compacted with revision ${revision}\n`);
+    writeStdout(`Compacted with revision ${revision}\n`);
   }
   if (inv.flags.bool('auto-defrag')) {
     for (const endpoint of inv.flags.strings('endpoints')) {
-      const client = await clientOf(inv, endpoint);
+      const client = await createEndpointClient(inv, endpoint);
       await client.call(Maintenance.defragment, {});
       client.close();
-      stdout(`Defragmented ${quote(endpoint)}\n`);
+      writeStdout(`Defragmented ${quote(endpoint)}\n`);
     }
   }
 }
 
-function tellErrors(result: LoadResult): boolean {
+function reportErrors(result: WriteLoadResult): boolean {
   if (result.errors.size === 0) return false;
-  stdout('FAIL: too many errors\n');
-  for (const [text, count] of result.errors) stdout(`FAIL: ERROR(${text}) -> ${count}\n`);
+  writeStdout('FAIL: too many errors\n');
+  for (const [text, count] of result.errors) writeStdout(`FAIL: ERROR(${text}) -> ${count}\n`);
   return true;
 }
 
-const common = (prefix: string): FlagSpec[] => [
+const commonFlags = (prefix: string): FlagSpec[] => [
   { name: 'auto-compact', type: 'bool', usage: 'compact afterwards' },
   { name: 'auto-defrag', type: 'bool', usage: 'defragment afterwards' },
   {
@@ -86,14 +86,14 @@ const common = (prefix: string): FlagSpec[] => [
     complete: ['s', 'm', 'l', 'xl'],
   },
   { name: 'prefix', type: 'string', default: prefix, value: 'PREFIX', usage: 'where the keys of the check are written' },
-  ...guardFlags,
+  ...confirmationFlags,
 ];
 
 /**
  * The lines of the result for a load that should have reached `wanted` writes per second. Any line
  * that does not begin with PASS means that the check failed.
  */
-export function verdictsOf({ done, seconds, slowestSeconds, stddevSeconds }: LoadResult, wanted: number): string[] {
+export function formatPerfVerdicts({ done, seconds, slowestSeconds, stddevSeconds }: WriteLoadResult, wanted: number): string[] {
   const rate = Math.floor(done / seconds);
   const [slowest, stddev] = [slowestSeconds.toFixed(6), stddevSeconds.toFixed(6)];
   return [
@@ -114,16 +114,16 @@ const perf: CommandSpec = {
     { command: 'check perf --load=m', about: '1,000 writes a second from 200 callers' },
     { command: 'check perf --auto-compact --auto-defrag', about: 'and gives the space back' },
   ],
-  flags: common('/etcdctl-check-perf/'),
+  flags: commonFlags('/etcdctl-check-perf/'),
   async run(inv) {
-    const size = perfLoads[sizeOf(inv)];
+    const size = perfLoads[parseLoadSize(inv)];
     const prefix = inv.flags.string('prefix');
-    if (!(await mayDo(inv, `write up to ${size.rate * perfSeconds} keys below ${quote(prefix)} for ${perfSeconds} s, and delete them`)))
+    if (!(await confirmAction(inv, `write up to ${size.rate * perfSeconds} keys below ${quote(prefix)} for ${perfSeconds} s, and delete them`)))
       return 0;
     await refuseUsedPrefix(inv, prefix, `prefix ${quote(prefix)} has keys. Delete with '${inv.programName} del --prefix ${prefix}' first`);
-    const meter = await progress(inv, 'check perf', (n) => `${Math.round(n)} writes`);
+    const meter = await startProgressIndicator(inv, 'check perf', (n) => `${Math.round(n)} writes`);
     const total = size.rate * perfSeconds;
-    const result = await runLoad(await clientOptions(inv.flags), {
+    const result = await runWriteLoad(await clientOptionsFromFlags(inv.flags), {
       ...size,
       prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
       total,
@@ -133,23 +133,23 @@ const perf: CommandSpec = {
     });
     meter.end();
     await cleanUp(inv, prefix);
-    if (tellErrors(result)) return ExitCode.Error;
-    const verdicts = verdictsOf(result, size.rate);
+    if (reportErrors(result)) return ExitCode.Error;
+    const verdicts = formatPerfVerdicts(result, size.rate);
     const passed = verdicts.every((v) => v.startsWith('PASS'));
-    stdout(`${verdicts.join('\n')}\n${passed ? 'PASS' : 'FAIL'}\n`);
+    writeStdout(`${verdicts.join('\n')}\n${passed ? 'PASS' : 'FAIL'}\n`);
     return passed ? 0 : ExitCode.Error;
   },
 };
 
 /** Resident memory of all endpoints' members together, in bytes, from their metrics. */
-async function residentBytes(inv: Invocation): Promise<number> {
-  const { tls, endpoints } = await clientOptions(inv.flags);
+async function residentBytes(inv: CommandInvocation): Promise<number> {
+  const { tls, endpoints } = await clientOptionsFromFlags(inv.flags);
   let sum = 0;
   for (const endpoint of endpoints) {
     const bare = endpoint.replace(/^[a-z]+:\/\//, '');
     const secure = endpoint.startsWith('https:') || (tls !== undefined && !endpoint.startsWith('http:'));
-    const { fetchText } = await import('../../wire/fetch-text.ts');
-    const text = await fetchText(`${secure ? 'https' : 'http'}://${bare}/metrics`, tls);
+    const { httpGetText } = await import('../../wire/fetch-text.ts');
+    const text = await httpGetText(`${secure ? 'https' : 'http'}://${bare}/metrics`, tls);
     const match = /^process_resident_memory_bytes (\S+)$/m.exec(text);
     if (match === null) throw new CommandError(ExitCode.Error, 'could not find: process_resident_memory_bytes');
     sum += Number(match[1]);
@@ -166,18 +166,18 @@ const datascale: CommandSpec = {
     { command: 'check datascale --load=m', about: '100,000 keys of 1 KiB' },
     { command: 'check datascale --auto-compact --auto-defrag', about: 'and gives the space back' },
   ],
-  flags: common('/etcdctl-check-datascale/'),
+  flags: commonFlags('/etcdctl-check-datascale/'),
   async run(inv) {
-    const size = scaleLoads[sizeOf(inv)];
+    const size = scaleLoads[parseLoadSize(inv)];
     const prefix = inv.flags.string('prefix');
-    if (!(await mayDo(inv, `write ${size.total} keys of ${valueBytes} bytes below ${quote(prefix)}, and delete them`))) return 0;
+    if (!(await confirmAction(inv, `write ${size.total} keys of ${valueBytes} bytes below ${quote(prefix)}, and delete them`))) return 0;
     await refuseUsedPrefix(inv, prefix, `prefix ${quote(prefix)} has keys. Delete with ${inv.programName} del --prefix ${prefix} first`);
     const before = await residentBytes(inv);
-    stdout(
+    writeStdout(
       `Start data scale check for work load [${size.total} key-value pairs, ${valueBytes} bytes per key-value, ${size.clients} concurrent clients].\n`,
     );
-    const meter = await progress(inv, 'check datascale', (n) => `${Math.round(n)} keys`);
-    const result = await runLoad(await clientOptions(inv.flags), {
+    const meter = await startProgressIndicator(inv, 'check datascale', (n) => `${Math.round(n)} keys`);
+    const result = await runWriteLoad(await clientOptionsFromFlags(inv.flags), {
       ...size,
       prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
       rate: Infinity,
@@ -188,13 +188,13 @@ const datascale: CommandSpec = {
     meter.end();
     const after = await residentBytes(inv);
     await cleanUp(inv, prefix);
-    if (tellErrors(result)) return ExitCode.Error;
-    stdout(`PASS: Approximate system memory used : ${((after - before) / 1048576).toFixed(2)} MB.\n`);
+    if (reportErrors(result)) return ExitCode.Error;
+    writeStdout(`PASS: Approximate system memory used : ${((after - before) / 1048576).toFixed(2)} MB.\n`);
     return 0;
   },
 };
 
-export const check: CommandSpec = {
+export const checkCommand: CommandSpec = {
   name: 'check',
   group: 'Utility commands',
   summary: 'Check what a cluster can do',

@@ -1,4 +1,4 @@
-import { stdout } from '../process/output.ts';
+import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
 /**
@@ -87,7 +87,7 @@ Register-ArgumentCompleter -Native -CommandName '${program}' -ScriptBlock {
 `,
 };
 
-export const completion: CommandSpec = {
+export const completionCommand: CommandSpec = {
   name: 'completion',
   args: 'bash|zsh|fish|powershell',
   group: 'Utility commands',
@@ -106,18 +106,18 @@ export const completion: CommandSpec = {
   run(inv) {
     const program = inv.programName.split(' ')[0] ?? inv.programName;
     const script = scripts[inv.args[0] ?? ''];
-    if (script !== undefined) stdout(script(program, program.replace(/[^A-Za-z0-9_]/g, '_')));
+    if (script !== undefined) writeStdout(script(program, program.replace(/[^A-Za-z0-9_]/g, '_')));
   },
 };
 
-export const complete: CommandSpec = {
+export const completeWordCommand: CommandSpec = {
   name: '__complete',
   summary: 'Answer a completion script',
   hidden: true,
   rawArgs: true,
   async run(inv) {
-    const { candidates } = await import('./candidates.ts');
-    const list = await candidates(inv.program, inv.args);
-    stdout(list.map((c) => `${c.value}\t${c.about}\n`).join(''));
+    const { findCompletions } = await import('./candidates.ts');
+    const list = await findCompletions(inv.program, inv.args);
+    writeStdout(list.map((c) => `${c.value}\t${c.about}\n`).join(''));
   },
 };

@@ -1,8 +1,8 @@
-import { childNamed } from '../cli/find.ts';
-import { stderr, stdout } from '../process/output.ts';
+import { findSubcommand } from '../cli/find.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandPath, CommandSpec } from '../cli/spec.ts';
 
-export const help: CommandSpec = {
+export const helpCommandSpec: CommandSpec = {
   name: 'help',
   args: '[command...]',
   group: 'Utility commands',
@@ -13,29 +13,29 @@ export const help: CommandSpec = {
     { command: 'help exit-codes', about: 'what the exit codes mean' },
   ],
   async run(inv) {
-    const { exitCodesText, helpText } = await import('../cli/help.ts');
+    const { formatExitCodesHelp, formatCommandHelp } = await import('../cli/help.ts');
     const own = inv.programName !== 'etcdctl' && !inv.programName.endsWith('etcdutl');
     if (own && inv.args[0] === 'exit-codes') {
-      stdout(exitCodesText());
+      writeStdout(formatExitCodesHelp());
       return;
     }
     let path: CommandPath = { spec: inv.program.root, parents: [] };
     for (const word of inv.args) {
-      const next = childNamed(path.spec, word);
+      const next = findSubcommand(path.spec, word);
       if (next === undefined) {
         // Ignore further words after a command without subcommands, as cobra does.
         if ((path.spec.commands ?? []).length === 0) break;
-        stderr(`Unknown help topic [${inv.args.map((a) => `\`${a}\``).join(' ')}]\n`);
-        stderr(helpText(inv.program, { spec: inv.program.root, parents: [] }, 'usage'));
+        writeStderr(`Unknown help topic [${inv.args.map((a) => `\`${a}\``).join(' ')}]\n`);
+        writeStderr(formatCommandHelp(inv.program, { spec: inv.program.root, parents: [] }, 'usage'));
         return;
       }
       path = { spec: next, parents: [...path.parents, path.spec] };
     }
-    stdout(helpText(inv.program, path, 'help'));
+    writeStdout(formatCommandHelp(inv.program, path, 'help'));
   },
 };
 
-export const options: CommandSpec = {
+export const optionsCommand: CommandSpec = {
   name: 'options',
   args: '',
   group: 'Utility commands',
@@ -46,7 +46,7 @@ export const options: CommandSpec = {
     { command: 'options | grep tls', about: 'those about TLS' },
   ],
   async run(inv) {
-    const { flagsText } = await import('../cli/help.ts');
-    stdout(`The following options can be passed to any command:\n\n${flagsText(inv.program.globals)}`);
+    const { formatFlagsHelp } = await import('../cli/help.ts');
+    writeStdout(`The following options can be passed to any command:\n\n${formatFlagsHelp(inv.program.globals)}`);
   },
 };

@@ -6,7 +6,7 @@ import { KV } from '../../api/gen/methods.ts';
 import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
 
-export interface Load {
+export interface WriteLoad {
   readonly prefix: string;
   readonly clients: number;
   /** Puts per second; Infinity for no limit. */
@@ -20,7 +20,7 @@ export interface Load {
   readonly onProgress?: (done: number) => void;
 }
 
-export interface LoadResult {
+export interface WriteLoadResult {
   readonly done: number;
   readonly seconds: number;
   readonly slowestSeconds: number;
@@ -36,7 +36,7 @@ const connectionsMax = 16;
 /** Interval at which further puts are allowed, ms. */
 const tickMs = 10;
 
-export async function runLoad(options: ClientOptions, load: Load): Promise<LoadResult> {
+export async function runWriteLoad(options: ClientOptions, load: WriteLoad): Promise<WriteLoadResult> {
   const clients = Array.from({ length: Math.min(load.clients, connectionsMax) }, () => new Client(options));
   const value = Buffer.alloc(load.valueBytes, 'v');
   const began = performance.now();

@@ -1,30 +1,30 @@
 import { Cluster, KV } from '../../api/gen/methods.ts';
 import type { RequestOp } from '../../api/gen/etcdserverpb.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { hasPrefix, keyAfter } from '../../base/bytes.ts';
 import { Client } from '../../client/client.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptions, makeTls, splitUser } from '../cli/client-options.ts';
-import { guardFlags, mayProceed, type Outlook } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stdout } from '../process/output.ts';
-import { progress } from '../cli/progress.ts';
-import { rpcFailure } from '../cli/rpc-failure.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { clientOptionsFromFlags, loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
+import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStdout } from '../process/output.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/keys.ts';
-import { quote, toBytes } from '../text/quote.ts';
-import { counted } from '../cli/words.ts';
+import { quote, argumentToBytes } from '../text/quote.ts';
+import { pluralizeCount } from '../cli/words.ts';
 
 /** Keys per read during the initial copy. */
 const pageKeys = 1000;
 /** Interval at which the number of copied keys is printed, ms. */
 const reportMs = 30_000;
 
-async function destination(inv: Invocation, endpoint: string): Promise<Client> {
+async function connectDestination(inv: CommandInvocation, endpoint: string): Promise<Client> {
   const { flags } = inv;
-  const tls = makeTls({
+  const tls = loadClientTls({
     cert: flags.string('dest-cert'),
     key: flags.string('dest-key'),
     ca: flags.string('dest-cacert'),
@@ -32,19 +32,19 @@ async function destination(inv: Invocation, endpoint: string): Promise<Client> {
     insecureTransport: flags.bool('dest-insecure-transport'),
   });
   const user = flags.string('dest-user');
-  const login = user === '' ? {} : await splitUser(user, flags.string('dest-password'));
-  const { username: _u, password: _p, token: _t, ...source } = await clientOptions(flags);
+  const login = user === '' ? {} : await resolveUserAndPassword(user, flags.string('dest-password'));
+  const { username: _u, password: _p, token: _t, ...source } = await clientOptionsFromFlags(flags);
   const client = new Client({ ...source, endpoints: [endpoint], tls, ...login });
   try {
     if (user !== '') await client.connection.login(flags.duration('dial-timeout'));
   } catch (error) {
-    throw rpcFailure(error, ExitCode.BadConnection);
+    throw rpcErrorToCommandError(error, ExitCode.BadConnection);
   }
   return client;
 }
 
 /** Whether both clients are connected to the same cluster; false when that is unknown. */
-async function sameCluster(inv: Invocation, one: Client, other: Client): Promise<boolean> {
+async function sameCluster(inv: CommandInvocation, one: Client, other: Client): Promise<boolean> {
   const idOf = async (client: Client): Promise<bigint | undefined> =>
     (await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: inv.commandTimeoutMs })).header?.clusterId;
   try {
@@ -103,7 +103,7 @@ class Mirror {
   async changes(from: number, opsMax: number): Promise<void> {
     const watcher = this.#source.watchRange(this.#range, { startRevision: from });
     for await (const batch of watcher) {
-      let ops: Init<RequestOp>[] = [];
+      let ops: MessageInit<RequestOp>[] = [];
       let revision = 0;
       const commit = async (): Promise<void> => {
         if (ops.length > 0) await this.#target.call(KV.txn, { success: ops });
@@ -122,11 +122,11 @@ class Mirror {
   }
 }
 
-const outlook = (endpoint: string, prefix: Uint8Array): Outlook => ({
+const outlook = (endpoint: string, prefix: Uint8Array): ActionPreview => ({
   deed: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, over keys that are there, and go on with each change`,
 });
 
-export const makeMirror: CommandSpec = {
+export const makeMirrorCommand: CommandSpec = {
   name: 'make-mirror',
   args: '<destination>',
   group: 'Utility commands',
@@ -151,30 +151,30 @@ export const makeMirror: CommandSpec = {
     { name: 'no-dest-prefix', type: 'bool', usage: 'strip the prefix from the copies' },
     { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'copy the keys with this prefix' },
     { name: 'rev', type: 'int', usage: 'copy changes from this revision on, and nothing before' },
-    ...guardFlags,
+    ...confirmationFlags,
   ],
   async run(inv) {
     const endpoint = inv.onlyArg('make-mirror takes one destination argument');
     const { flags } = inv;
     const destPrefix = flags.string('dest-prefix');
     if (destPrefix !== '' && flags.bool('no-dest-prefix'))
-      throw badArgs('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
-    const prefix = toBytes(flags.string('prefix'));
-    const look = (): Promise<Outlook> => Promise.resolve(outlook(endpoint, prefix));
-    if (!(await mayProceed(inv, look, { at: endpoint.split(',') }))) return;
+      throw badArgsError('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
+    const prefix = argumentToBytes(flags.string('prefix'));
+    const look = (): Promise<ActionPreview> => Promise.resolve(outlook(endpoint, prefix));
+    if (!(await confirmWithPreview(inv, look, { at: endpoint.split(',') }))) return;
     inv.readEnvironment();
-    const target = await destination(inv, endpoint);
+    const target = await connectDestination(inv, endpoint);
     const source = await inv.client();
     const rev = flags.int('rev');
     // etcdctl ignores the prefix when there is no initial copy. Under its name, keep that
     // behaviour, so that switching between the tools does not create a second set of names.
     const stripped = flags.bool('no-dest-prefix') || (!inv.isTsetcd && rev > 1);
-    const newPrefix = destPrefix !== '' ? toBytes(destPrefix) : stripped ? new Uint8Array(0) : prefix;
+    const newPrefix = destPrefix !== '' ? argumentToBytes(destPrefix) : stripped ? new Uint8Array(0) : prefix;
     if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, target)))
-      throw badArgs('the destination is the same cluster, and the copies would be copied again: give a --dest-prefix outside of --prefix');
+      throw badArgsError('the destination is the same cluster, and the copies would be copied again: give a --dest-prefix outside of --prefix');
     const mirror = new Mirror(source, target, prefix, newPrefix);
-    const report = setInterval(() => stdout(`${mirror.copied}\n`), reportMs);
-    const meter = await progress(inv, 'make-mirror', (n) => counted(Math.round(n), 'key'));
+    const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);
+    const meter = await startProgressIndicator(inv, 'make-mirror', (n) => pluralizeCount(Math.round(n), 'key'));
     mirror.onCopied = (copied) => meter.update(copied, 0);
     try {
       const from = rev > 1 ? rev : (await mirror.base()) + 1;

@@ -1,47 +1,47 @@
 import { CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation, Program } from '../cli/invocation.ts';
-import type { Complete } from '../cli/line-editor.ts';
-import { stderr, stdin, stdout } from '../process/output.ts';
-import { runTree } from '../cli/run.ts';
-import { forgetSignals } from '../process/signals.ts';
+import type { CommandInvocation, CliProgram } from '../cli/invocation.ts';
+import type { LineCompleter } from '../cli/line-editor.ts';
+import { writeStderr, stdin, writeStdout } from '../process/output.ts';
+import { runCommandTree } from '../cli/run.ts';
+import { removeSignalHandlers } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { splitLine, trimLine, unclosedQuoteAt } from '../cli/words.ts';
-import { candidates } from './candidates.ts';
+import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/words.ts';
+import { findCompletions } from './candidates.ts';
 
 /** Removes the program's name from a command that was pasted from a manual or a script. */
 const withoutProgram = (words: readonly string[]): readonly string[] =>
   /^(\S*\/)?(tsetcd|etcdctl)$/.test(words[0] ?? '') ? words.slice(1) : words;
 
 /** Runs one line; returns undefined when the user wants to leave. */
-async function runLine(program: Program, line: string): Promise<number | undefined> {
-  const text = trimLine(line);
+async function runLine(program: CliProgram, line: string): Promise<number | undefined> {
+  const text = trimGoWhitespace(line);
   if (text.startsWith('#')) return ExitCode.Success;
   let words: readonly string[];
   try {
-    words = withoutProgram(splitLine(text));
+    words = withoutProgram(splitLineIntoWords(text));
     const unclosed = unclosedQuoteAt(text);
     if (unclosed >= 0 && !/\s#/.test(text.slice(0, unclosed)))
       throw new CommandError(ExitCode.InvalidInput, `the quote in column ${unclosed + 1} is not closed`);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    stderr(`Error: ${error.message}\n`);
+    writeStderr(`Error: ${error.message}\n`);
     return error.exit;
   }
   const [first] = words;
   if (first === undefined) return ExitCode.Success;
   if (first === 'exit' || first === 'quit') return undefined;
   if (first === 'shell') {
-    stderr('Error: already in a shell\n');
+    writeStderr('Error: already in a shell\n');
     return ExitCode.Error;
   }
-  return runTree(program, words);
+  return runCommandTree(program, words);
 }
 
 /**
  * Runs commands from a file or pipe. The first failure ends the shell. If a command reads input, it
  * gets the following lines.
  */
-async function fromPipe(program: Program): Promise<number> {
+async function runPipedShell(program: CliProgram): Promise<number> {
   for (let line = await stdin.nextLine(); line !== undefined; line = await stdin.nextLine()) {
     const code = await runLine(program, line);
     if (code !== ExitCode.Success) return code ?? ExitCode.Success;
@@ -49,11 +49,11 @@ async function fromPipe(program: Program): Promise<number> {
   return ExitCode.Success;
 }
 
-async function atPrompt(inv: Invocation, program: Program): Promise<number> {
+async function runInteractiveShell(inv: CommandInvocation, program: CliProgram): Promise<number> {
   const { lineEditor } = await import('../cli/line-editor.ts');
-  const complete: Complete = async (line) => {
+  const complete: LineCompleter = async (line) => {
     const words = line.trimStart().split(/\s+/);
-    const list = await candidates(program, words.length > 1 ? withoutProgram(words) : words);
+    const list = await findCompletions(program, words.length > 1 ? withoutProgram(words) : words);
     return { word: words.at(-1) ?? '', choices: list.map(({ value }) => value).filter((value) => value !== ':files') };
   };
   try {
@@ -62,11 +62,11 @@ async function atPrompt(inv: Invocation, program: Program): Promise<number> {
       if (input.kind === 'line') {
         lineEditor.release();
         const code = await runLine(program, input.text);
-        forgetSignals();
+        removeSignalHandlers();
         if (code === undefined) return ExitCode.Success;
       } else {
         // Ctrl-C discards the current line, as in other shells.
-        stdout(input.kind === 'interrupt' ? '^C\n' : '\n');
+        writeStdout(input.kind === 'interrupt' ? '^C\n' : '\n');
         if (input.kind === 'end') return ExitCode.Success;
       }
     }
@@ -75,7 +75,7 @@ async function atPrompt(inv: Invocation, program: Program): Promise<number> {
   }
 }
 
-export const shell: CommandSpec = {
+export const shellCommand: CommandSpec = {
   name: 'shell',
   args: '',
   group: 'Utility commands',
@@ -94,6 +94,6 @@ export const shell: CommandSpec = {
     const { isatty } = await import('node:tty');
     const client = await inv.client();
     const program = { ...inv.program, shell: { client, flags: inv.flags } };
-    return isatty(0) && isatty(1) ? atPrompt(inv, program) : fromPipe(program);
+    return isatty(0) && isatty(1) ? runInteractiveShell(inv, program) : runPipedShell(program);
   },
 };

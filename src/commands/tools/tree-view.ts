@@ -1,8 +1,8 @@
-import { badArgs } from '../process/exit.ts';
+import { badArgsError } from '../process/exit.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/keys.ts';
-import { rangeParts } from '../kv/range-parts.ts';
-import { fromBytes, printable, toBytes } from '../text/quote.ts';
+import { readRangeInParts } from '../kv/range-parts.ts';
+import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
 
 interface Node {
   readonly children: Map<string, Node>;
@@ -13,7 +13,7 @@ interface Node {
 
 const empty = (): Node => ({ children: new Map(), keys: 0, isKey: false });
 
-export const tree: CommandSpec = {
+export const treeCommand: CommandSpec = {
   name: 'tree',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -27,12 +27,12 @@ export const tree: CommandSpec = {
   flags: [{ name: 'depth', type: 'int', usage: 'show so many levels; 0 for all' }],
   complete: ['keys'],
   async run(inv) {
-    if (inv.args.length > 1) throw badArgs('tree command accepts at most one prefix');
-    const prefix = toBytes(inv.args[0] ?? '');
+    if (inv.args.length > 1) throw badArgsError('tree command accepts at most one prefix');
+    const prefix = argumentToBytes(inv.args[0] ?? '');
     const client = await inv.client();
     const top = empty();
-    for await (const { kvs } of rangeParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...prefixRange(prefix), keysOnly: true }))
-      for (const kv of kvs) insert(top, fromBytes(kv.key.subarray(prefix.length)));
+    for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...prefixRange(prefix), keysOnly: true }))
+      for (const kv of kvs) insert(top, bytesToArgument(kv.key.subarray(prefix.length)));
     const lines = [`${inv.args[0] ?? '/'} (${top.keys})\n`];
     draw(top, '', 1, inv.flags.int('depth'), lines);
     inv.page(lines.join(''));
@@ -56,7 +56,7 @@ function draw(node: Node, indent: string, level: number, depth: number, lines: s
   const children = [...node.children];
   children.forEach(([name, child], i) => {
     const last = i === children.length - 1;
-    lines.push(`${indent}${last ? '└── ' : '├── '}${printable(toBytes(name))}${child.children.size > 0 ? ` (${child.keys})` : ''}\n`);
+    lines.push(`${indent}${last ? '└── ' : '├── '}${quoteIfUnprintable(argumentToBytes(name))}${child.children.size > 0 ? ` (${child.keys})` : ''}\n`);
     draw(child, `${indent}${last ? '    ' : '│   '}`, level + 1, depth, lines);
   });
 }

@@ -1,13 +1,13 @@
-import { minorText, serverVersion } from '../../base/version.ts';
-import { stdout } from '../process/output.ts';
+import { majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
+import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
 /** The two lines of `etcdctl version`, with the name of the called program. */
-export function versionLines(program: string): string {
-  return `${program} version: ${serverVersion}\nAPI version: ${minorText(serverVersion)}\n`;
+export function formatVersionOutput(program: string): string {
+  return `${program} version: ${etcdServerVersion}\nAPI version: ${majorMinorVersion(etcdServerVersion)}\n`;
 }
 
-export const version: CommandSpec = {
+export const versionCommand: CommandSpec = {
   name: 'version',
   args: '',
   group: 'Utility commands',
@@ -22,6 +22,6 @@ export const version: CommandSpec = {
   ],
   run(inv) {
     // `tsetcd util` belongs to the program tsetcd.
-    stdout(versionLines(inv.programName.replace(/ util$/, '')));
+    writeStdout(formatVersionOutput(inv.programName.replace(/ util$/, '')));
   },
 };

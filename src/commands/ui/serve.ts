@@ -8,15 +8,15 @@ import { DEFAULT_CIPHERS } from 'node:tls';
 import { type Log, type LogFields, silentLog } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
-import { Console } from '../../console/console.ts';
-import { NetworkAccess } from '../../console/network-access.ts';
+import { WebConsole } from '../../console/console.ts';
+import { NetworkClusterAccess } from '../../console/network-access.ts';
 import page from '../../console/page.html';
 import { RealClock } from '../../host/real-clock.ts';
 import { TlsFiles } from '../../host/tls-files.ts';
-import { HandlerTable } from '../../wire/call.ts';
+import { GrpcHandlerTable } from '../../wire/call.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { defaultWireLimits } from '../../wire/limits.ts';
-import { Listener } from '../../wire/listener.ts';
+import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
 
 /** Texts for visitors whom neither a token nor a login can let in. */
@@ -24,7 +24,7 @@ const needsToken = 'This address has no token, or one of another console. Open t
 const needsUsers =
   'This console is for users of the cluster, and the cluster has none. Add users and switch authentication on, or run "tsetcd ui" on your own machine, without --login and --public-url.';
 
-export interface UiOptions {
+export interface ServeConsoleOptions {
   readonly client: ClientOptions;
   readonly address: { readonly host: string; readonly port: number };
   /** Paths of the files; empty without TLS. */
@@ -40,7 +40,7 @@ export interface UiOptions {
   readonly warn: (text: string) => void;
 }
 
-export interface Served {
+export interface ConsoleServerHandle {
   /** Includes the token after `#`, if there is one. */
   readonly url: string;
   close(): Promise<void>;
@@ -54,7 +54,7 @@ function isLoopback(host: string): boolean {
  * Returns a refusal instead of throwing it, since the error classes of this bundle differ from
  * those of the command line.
  */
-export async function serveConsole(options: UiOptions): Promise<Served | { readonly refused: string }> {
+export async function serveConsole(options: ServeConsoleOptions): Promise<ConsoleServerHandle | { readonly refused: string }> {
   const { address, cert, key } = options;
   const local = isLoopback(address.host);
   const { publicUrl } = options;
@@ -75,15 +75,15 @@ export async function serveConsole(options: UiOptions): Promise<Served | { reado
   };
   let tls: TlsFiles | undefined;
   try {
-    if (secure) tls = filesOf(cert, key, log);
+    if (secure) tls = loadTlsFiles(cert, key, log);
   } catch (error) {
     return { refused: `the certificate of the page cannot be used: ${(error as Error).message}` };
   }
   const cluster: ClientOptions = { ...options.client, connect: connectHttp2 };
-  const own = new NetworkAccess(cluster);
+  const own = new NetworkClusterAccess(cluster);
   const stranger = new Client({ ...cluster, token: undefined, tokens: undefined, username: undefined, password: undefined });
   const clock = new RealClock();
-  const served = new Console({
+  const served = new WebConsole({
     page,
     clock,
     log,
@@ -96,8 +96,8 @@ export async function serveConsole(options: UiOptions): Promise<Served | { reado
     withoutUsers: invites ? needsToken : needsUsers,
     program: options.program,
   });
-  const listener = new Listener({
-    grpc: new GrpcServer({ table: new HandlerTable(), limits: defaultWireLimits, clock }),
+  const listener = new ClientListener({
+    grpc: new GrpcServer({ table: new GrpcHandlerTable(), limits: defaultWireLimits, clock }),
     http: served.handle,
     upgrade: served.upgrade,
     // Browsers support HTTP/2 only with TLS.
@@ -129,7 +129,7 @@ export async function serveConsole(options: UiOptions): Promise<Served | { reado
 }
 
 /** The page's certificate and key, which may be renewed at any time. @throws TlsFilesError */
-function filesOf(certFile: string, keyFile: string, log: Log): TlsFiles {
+function loadTlsFiles(certFile: string, keyFile: string, log: Log): TlsFiles {
   return new TlsFiles({
     certFile,
     keyFile,

@@ -1,12 +1,12 @@
-import { clientOptions } from '../cli/client-options.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { tcpAddress } from '../process/daemon.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { aborted, stopSignal } from '../process/signals.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { parseTcpAddress } from '../process/daemon.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { waitForAbort, createStopSignal } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { isOrigin } from '../../base/origin.ts';
+import { isHttpOrigin } from '../../base/origin.ts';
 
-export const ui: CommandSpec = {
+export const uiCommand: CommandSpec = {
   name: 'ui',
   args: '',
   group: 'Utility commands',
@@ -31,16 +31,16 @@ export const ui: CommandSpec = {
     { name: 'read-only', type: 'bool', usage: 'let the page change nothing' },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgs('ui command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('ui command accepts no arguments');
     inv.readEnvironment();
     const { flags } = inv;
     const listen = flags.string('listen');
-    const address = tcpAddress(listen);
-    if (address === undefined) throw badArgs(`bad address to listen on: ${JSON.stringify(listen)}; write HOST:PORT`);
+    const address = parseTcpAddress(listen);
+    if (address === undefined) throw badArgsError(`bad address to listen on: ${JSON.stringify(listen)}; write HOST:PORT`);
     const publicUrl = flags.string('public-url');
-    if (publicUrl !== '' && !isOrigin(publicUrl))
-      throw badArgs(`bad --public-url: ${JSON.stringify(publicUrl)}; write https://NAME, without a path`);
-    const client = await clientOptions(flags);
+    if (publicUrl !== '' && !isHttpOrigin(publicUrl))
+      throw badArgsError(`bad --public-url: ${JSON.stringify(publicUrl)}; write https://NAME, without a path`);
+    const client = await clientOptionsFromFlags(flags);
     const { serveConsole } = await import('./serve.ts');
     const served = await serveConsole({
       client,
@@ -52,13 +52,13 @@ export const ui: CommandSpec = {
       publicUrl,
       open: flags.bool('open'),
       program: inv.programName,
-      warn: (text) => stderr(`${text}\n`),
+      warn: (text) => writeStderr(`${text}\n`),
     });
     if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused);
-    stdout(`${served.url}\n`);
-    if (process.stderr.isTTY === true) stderr('Open this address in a browser. Ctrl-C ends it.\n');
-    const stop = stopSignal();
-    await aborted(stop);
+    writeStdout(`${served.url}\n`);
+    if (process.stderr.isTTY === true) writeStderr('Open this address in a browser. Ctrl-C ends it.\n');
+    const stop = createStopSignal();
+    await waitForAbort(stop);
     await served.close();
   },
 };

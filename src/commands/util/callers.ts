@@ -13,7 +13,7 @@ const listenMs = 1500;
  * @returns the URL at which a member connected; undefined when none did, or when no URL is an
  * address of this machine
  */
-export async function calledAt(urls: readonly string[], forMs: number = listenMs): Promise<string | undefined> {
+export async function listenForPeerConnection(urls: readonly string[], forMs: number = listenMs): Promise<string | undefined> {
   const servers: Server[] = [];
   let timer: NodeJS.Timeout | undefined;
   const over = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, forMs, undefined)));

@@ -1,29 +1,29 @@
 /** The offline tools and everything they need, loaded only when one of them runs. */
-import { spareAddresses } from '../../host/address-space.ts';
+import { conserveAddressSpace } from '../../host/address-space.ts';
 import { FileOwner } from '../../host/file-owner.ts';
-import { createLog, openSink, type Sink } from '../../host/log.ts';
+import { createLog, openLogSink, type LogSink } from '../../host/log.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { RealDisk } from '../../host/real-disk.ts';
-import { hostResolver } from '../../server/peer/resolve-host.ts';
-import type { Progress, Tool } from '../../server/offline/tool.ts';
-import { escapesControls, stderr } from '../process/output.ts';
+import { createHostResolver } from '../../server/peer/resolve-host.ts';
+import type { OfflineToolProgress, OfflineToolContext } from '../../server/offline/tool.ts';
+import { escapesControlChars, writeStderr } from '../process/output.ts';
 
 /**
  * Opened once, since a long-running command may use tools many times, and each opening could take a
  * file descriptor.
  */
-let standardError: Sink | undefined;
+let standardError: LogSink | undefined;
 
 /** Paths and names in the log must stay text on a terminal, like all other output. */
-const terminal: Sink = { write: stderr, flush: () => undefined, close: () => undefined };
+const terminal: LogSink = { write: writeStderr, flush: () => undefined, close: () => undefined };
 
 /**
  * Creates the environment for a tool: the real disk, and a log to standard error as in etcdutl.
  * @param dataDir  its owner also gets what root creates; empty: the owner of each parent directory
  */
-export function realTool(lockTimeoutMs: number, progress?: (done: Progress) => void, dataDir?: string): Tool {
-  spareAddresses();
-  const sinks = [escapesControls(2) ? terminal : (standardError ??= openSink('stderr'))];
+export function createOfflineToolContext(lockTimeoutMs: number, progress?: (done: OfflineToolProgress) => void, dataDir?: string): OfflineToolContext {
+  conserveAddressSpace();
+  const sinks = [escapesControlChars(2) ? terminal : (standardError ??= openLogSink('stderr'))];
   const log = (level: 'info' | 'warn'): ReturnType<typeof createLog> => createLog({ level, format: 'console', wholeSeconds: true, sinks });
   const clock = new RealClock();
   return {
@@ -33,19 +33,19 @@ export function realTool(lockTimeoutMs: number, progress?: (done: Progress) => v
     // Messages of the store about its segments and checkpoints do not matter to a short command.
     storageLog: log('warn'),
     lockTimeoutMs,
-    resolveHost: hostResolver(() => clock.mono()),
+    resolveHost: createHostResolver(() => clock.mono()),
     progress,
   };
 }
 
-export { checkSnapshot } from '../../server/offline/check-snapshot.ts';
+export { checkSnapshotRestorable } from '../../server/offline/check-snapshot.ts';
 export { defragDataDir } from '../../server/offline/defrag.ts';
-export { OfflineError } from '../../server/offline/errors.ts';
-export { hashKv } from '../../server/offline/hash-kv.ts';
-export { copyNameOf, copyRoom, type CopyRoom } from '../../server/offline/kept-copy.ts';
+export { OfflineToolError } from '../../server/offline/errors.ts';
+export { computeOfflineHashKv } from '../../server/offline/hash-kv.ts';
+export { defaultRescueCopyPath, measureRescueCopySpace, type RescueCopySpace } from '../../server/offline/kept-copy.ts';
 export { migrateFromEtcd, migrateToEtcd } from '../../server/offline/move.ts';
-export { checkNewMember, restoreSnapshot } from '../../server/offline/restore.ts';
-export { Salvage } from '../../server/offline/salvage.ts';
-export { snapshotStatus } from '../../server/offline/snapshot-status.ts';
-export { byLog, entriesBeyond, makeSole, readSurvivor, type Survivor } from '../../server/offline/survivor.ts';
-export { migrateStorage, parseTargetVersion } from '../../server/offline/storage-version.ts';
+export { checkRestorePreconditions, restoreSnapshot } from '../../server/offline/restore.ts';
+export { SkippedCorruptionReporter } from '../../server/offline/salvage.ts';
+export { readSnapshotStatus } from '../../server/offline/snapshot-status.ts';
+export { compareByNewestLog, countDivergentEntries, forceSingleMemberCluster, readSurvivingMember, type SurvivingMember } from '../../server/offline/survivor.ts';
+export { migrateStorageVersion, parseTargetVersion } from '../../server/offline/storage-version.ts';

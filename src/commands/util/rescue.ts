@@ -5,30 +5,30 @@ import { RpcError } from '../../api/status.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import { silentLog } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
-import { isProxyList, membersOf } from '../../client/members-of.ts';
+import { isGrpcProxyMemberList, fetchMemberList } from '../../client/members-of.ts';
 import type { MemberPresence } from '../../client/presence.ts';
-import { whoIsThere } from '../../client/who-is-there.ts';
-import { clientOptions, nowhere } from '../cli/client-options.ts';
-import { asked } from '../cli/confirm.ts';
-import type { Invocation } from '../cli/invocation.ts';
+import { checkCluster } from '../../client/who-is-there.ts';
+import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
+import { promptYesNo } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { hexId } from '../printers/simple.ts';
-import { badArgs, CommandError, ExitCode } from '../process/exit.ts';
-import { stdout } from '../process/output.ts';
-import { printable, toBytes } from '../text/quote.ts';
-import { joinableUrls, joinLine, otherSettingsText, word } from '../text/start-lines.ts';
-import { calledAt } from './callers.ts';
+import { formatUnpaddedHexId } from '../printers/simple.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStdout } from '../process/output.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { reachableClientUrls, formatJoinCommand, otherSettingsHint, quoteShellWord } from '../text/start-lines.ts';
+import { listenForPeerConnection } from './callers.ts';
 import type * as offlineTools from './offline.ts';
-import type { CopyRoom, Survivor } from './offline.ts';
-import type { Tool } from '../../server/offline/tool.ts';
-import { runTool } from './run-tool.ts';
+import type { RescueCopySpace, SurvivingMember } from './offline.ts';
+import type { OfflineToolContext } from '../../server/offline/tool.ts';
+import { runOfflineTool } from './run-tool.ts';
 
 /** How long to wait for a member's answer, ms. */
 const probeMs = 3000;
 /** A new leader knows after this time what is committed, ms. */
 const newLeaderMs = 1000;
 
-export const rescue: CommandSpec = {
+export const rescueCommand: CommandSpec = {
   name: 'rescue',
   args: '<data directory>…',
   tsetcdOnly: true,
@@ -62,79 +62,79 @@ export const rescue: CommandSpec = {
   complete: ['files'],
   async run(inv) {
     const { flags, args } = inv;
-    if (args.length === 0) throw badArgs('cluster rescue needs the data directories of the members that are left');
-    if (args.includes('')) throw badArgs('cluster rescue: the path of a data directory is empty text; is a variable not set?');
+    if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the members that are left');
+    if (args.includes('')) throw badArgsError('cluster rescue: the path of a data directory is empty text; is a variable not set?');
     const walDir = flags.string('wal-dir');
-    if (walDir !== '' && args.length > 1) throw badArgs('--wal-dir is for one data directory');
+    if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir is for one data directory');
     const { format } = await inv.printer();
     if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
-    const left = await readAll(inv, walDir);
+    const left = await readSurvivors(inv, walDir);
     const [newest] = left.found;
     if (newest === undefined) return 1;
-    checkTogether(left.found);
-    const doubts = await refuseLiving(inv, newest, left.found);
-    stdout(report(left, newest, doubts));
+    checkSameCluster(left.found);
+    const doubts = await refuseLiveCluster(inv, newest, left.found);
+    writeStdout(formatRescueReport(left, newest, doubts));
     if (walDir !== '')
-      stdout(
+      writeStdout(
         `  The log in ${walDir} is that of ${nameOf(newest, newest.memberId)}: check that ${newest.dataDir} is the same member's directory.\n`,
       );
-    checkDoubts(inv, doubts);
+    confirmAbandonedMembers(inv, doubts);
     if (flags.bool('dry-run')) return 0;
     if (!flags.bool('yes')) {
       if (process.stdin.isTTY !== true || process.stderr.isTTY !== true)
         throw new CommandError(ExitCode.Error, 'nothing was done, and nobody is there to ask: --yes says that it is meant');
-      if (!(await asked(`Go on with ${nameOf(newest, newest.memberId)} alone?`))) return 0;
+      if (!(await promptYesNo(`Go on with ${nameOf(newest, newest.memberId)} alone?`))) return 0;
       await checkAgain(inv, walDir, left.found, doubts);
     }
     const own = newest.members.find((m) => m.id === newest.memberId);
     const [peerUrls, clientUrls] = [own?.peerUrls ?? [], own?.clientUrls ?? []];
-    const copy = await runTool(
+    const copy = await runOfflineTool(
       inv,
       (offline, tool) =>
-        offline.makeSole(
+        offline.forceSingleMemberCluster(
           { ...tool, storageLog: silentLog },
-          { dataDir: newest.dataDir, walDir, copy: offline.copyNameOf(newest.dataDir), peerUrls },
+          { dataDir: newest.dataDir, walDir, copy: offline.defaultRescueCopyPath(newest.dataDir), peerUrls },
         ),
       newest.dataDir,
     );
     const address = (urls: readonly string[], port: number): string =>
       `${urls[0]?.startsWith('https:') ? 'https' : 'http'}://ADDRESS:${port}`;
-    const join = joinLine({
+    const join = formatJoinCommand({
       ...{ name: 'NAME', dataDir: 'DIR', peerUrls: [address(peerUrls, 2380)], clientUrl: address(clientUrls, 2379) },
-      join: clientUrls.length === 0 ? ['HOST'] : joinableUrls(clientUrls, peerUrls),
+      join: clientUrls.length === 0 ? ['HOST'] : reachableClientUrls(clientUrls, peerUrls),
       how: { user: flags.string('user').replace(/:.*/s, ''), certificate: true },
     });
-    stdout(
+    writeStdout(
       `\n${newest.dataDir} is ready, and as it was in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with the flags that it always had.\n` +
         `When it serves, bring up each of the others with an empty data directory; never start them with their old ones:\n\n` +
-        `  ${join}\n\n${otherSettingsText}\n`,
+        `  ${join}\n\n${otherSettingsHint}\n`,
     );
     return 0;
   },
 };
 
-interface Left {
+interface SurvivingData {
   /** The newest log first. */
-  readonly found: readonly Survivor[];
-  readonly beyond: ReadonlyMap<Survivor, number>;
+  readonly found: readonly SurvivingMember[];
+  readonly beyond: ReadonlyMap<SurvivingMember, number>;
   /** For the copy that a rescue makes first; undefined when there is one. */
-  readonly room: CopyRoom | undefined;
+  readonly room: RescueCopySpace | undefined;
 }
 
-function readAll(inv: Invocation, walDir: string): Promise<Left> {
-  const read = async (offline: typeof offlineTools, real: Tool): Promise<Left> => {
+function readSurvivors(inv: CommandInvocation, walDir: string): Promise<SurvivingData> {
+  const read = async (offline: typeof offlineTools, real: OfflineToolContext): Promise<SurvivingData> => {
     const tool = { ...real, storageLog: silentLog };
-    const found: Survivor[] = [];
-    for (const dir of inv.args) found.push(await offline.readSurvivor(tool, byItsName(dir), walDir));
-    const beyond = new Map<Survivor, number>();
-    found.sort(offline.byLog);
-    for (const s of found) beyond.set(s, offline.entriesBeyond(found[0] ?? s, s));
+    const found: SurvivingMember[] = [];
+    for (const dir of inv.args) found.push(await offline.readSurvivingMember(tool, resolveDotSegments(dir), walDir));
+    const beyond = new Map<SurvivingMember, number>();
+    found.sort(offline.compareByNewestLog);
+    for (const s of found) beyond.set(s, offline.countDivergentEntries(found[0] ?? s, s));
     const [newest] = found;
-    const room = newest === undefined || isRescued(newest) ? undefined : await offline.copyRoom(tool, { dataDir: newest.dataDir, walDir });
+    const room = newest === undefined || isRescued(newest) ? undefined : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
     return { found, beyond, room };
   };
   // A lock file may have to be created in any of them.
-  return runTool(inv, read, '');
+  return runOfflineTool(inv, read, '');
 }
 
 /**
@@ -142,8 +142,8 @@ function readAll(inv: Invocation, walDir: string): Promise<Left> {
  * service manager may have started this one.
  * @throws CommandError if the question no longer fits the situation
  */
-async function checkAgain(inv: Invocation, walDir: string, before: readonly Survivor[], known: readonly Doubt[]): Promise<void> {
-  const { found } = await readAll(inv, walDir);
+async function checkAgain(inv: CommandInvocation, walDir: string, before: readonly SurvivingMember[], known: readonly PossiblyLiveMember[]): Promise<void> {
+  const { found } = await readSurvivors(inv, walDir);
   const changed = found.find((s) => {
     const then = before.find((b) => b.dataDir === s.dataDir);
     return then?.lastIndex !== s.lastIndex || then.lastTerm !== s.lastTerm;
@@ -155,8 +155,8 @@ async function checkAgain(inv: Invocation, walDir: string, before: readonly Surv
     );
   const [newest] = found;
   if (newest === undefined) return;
-  const doubts = await refuseLiving(inv, newest, found);
-  checkDoubts(
+  const doubts = await refuseLiveCluster(inv, newest, found);
+  confirmAbandonedMembers(
     inv,
     doubts.filter(({ who }) => !known.some((d) => d.who === who)),
   );
@@ -166,30 +166,30 @@ async function checkAgain(inv: Invocation, walDir: string, before: readonly Surv
  * Resolves `.` and `..`: the copy gets the directory's name with an ending, and would otherwise lie
  * inside the directory.
  */
-const byItsName = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
+const resolveDotSegments = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
 
-const isRescued = ({ rescuedFrom }: Survivor): boolean => rescuedFrom !== undefined;
+const isRescued = ({ rescuedFrom }: SurvivingMember): boolean => rescuedFrom !== undefined;
 
-function nameOf({ members }: Survivor, id: bigint): string {
+function nameOf({ members }: SurvivingMember, id: bigint): string {
   const name = members.find((m) => m.id === id)?.name ?? '';
-  return name === '' ? hexId(id) : printable(toBytes(name));
+  return name === '' ? formatUnpaddedHexId(id) : quoteIfUnprintable(argumentToBytes(name));
 }
 
 /** @throws CommandError */
-function checkTogether(found: readonly Survivor[]): void {
+function checkSameCluster(found: readonly SurvivingMember[]): void {
   const [first] = found;
   for (const [i, s] of found.entries()) {
     if (s.clusterId !== first?.clusterId)
-      throw badArgs(`${s.dataDir} is of cluster ${hexId(s.clusterId)}, and ${first?.dataDir} of ${hexId(first?.clusterId ?? 0n)}`);
+      throw badArgsError(`${s.dataDir} is of cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} of ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`);
     const twin = found.slice(0, i).find((o) => o.memberId === s.memberId);
-    if (twin !== undefined) throw badArgs(`${s.dataDir} and ${twin.dataDir} are of the same member: give the newer copy alone`);
+    if (twin !== undefined) throw badArgsError(`${s.dataDir} and ${twin.dataDir} are of the same member: give the newer copy alone`);
   }
   const removed = found.find((s) => s.removed.has(s.memberId));
   if (removed !== undefined)
     throw new CommandError(
       ExitCode.Error,
       `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot go on. The others may have later writes: look for their directories first. ` +
-        `If nothing else is left, start a new cluster with its data: tsetcd util snapshot restore ${word(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
+        `If nothing else is left, start a new cluster with its data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
     );
   // Logs can be compared only up to the point where their members were separated.
   for (const s of found)
@@ -206,7 +206,7 @@ function checkTogether(found: readonly Survivor[]): void {
 }
 
 /** A member that may still run, and the reason for that assumption. */
-interface Doubt {
+interface PossiblyLiveMember {
   readonly who: string;
   readonly why: string;
 }
@@ -218,12 +218,12 @@ interface Doubt {
  * @returns members whose state is unknown
  * @throws CommandError for members that run
  */
-async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly Survivor[]): Promise<readonly Doubt[]> {
-  const options = await clientOptions(inv.flags);
+async function refuseLiveCluster(inv: CommandInvocation, newest: SurvivingMember, found: readonly SurvivingMember[]): Promise<readonly PossiblyLiveMember[]> {
+  const options = await clientOptionsFromFlags(inv.flags);
   // The default endpoint is this machine's own member, which is stopped.
   const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
-  const { members, strangers } = await whoIsThere(
-    { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== nowhere) : [] },
+  const { members, strangers } = await checkCluster(
+    { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : [] },
     {
       timeoutMs: probeMs,
       clusterId: newest.clusterId,
@@ -245,16 +245,16 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
   // The directories are locked here, so their members are stopped.
   const isHere = (id: bigint): boolean => found.some((s) => s.memberId === id);
   if (serving !== undefined) {
-    const now = await listedBy(inv, [serving, ...answers.filter(isServing)]);
+    const now = await fetchCurrentMembers(inv, [serving, ...answers.filter(isServing)]);
     const at =
       serving.endpoint === undefined
         ? `${serving.who} takes part in the cluster, say its peers`
         : `the cluster has a leader, says ${serving.who} at ${serving.endpoint}`;
     const servingIds = [...(now ?? []).map((m) => m.ID), ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? [])];
-    const hasLeft = (s: Survivor): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
+    const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
     // A member that went on alone has committed entries of its own, so its index proves nothing.
     const isComparable = isRescued(newest) || !hasLeft(newest);
-    if (isForgotten(newest, now) || (isComparable && (await isBehind(inv, newest, answers))))
+    if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
       throw new CommandError(
         ExitCode.Error,
         `${at}, but it was founded again without the data in ${newest.dataDir}, which may be the only copy. ` +
@@ -264,7 +264,7 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
     const alone = found.find(hasLeft);
-    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${wayBack(inv, alone, isOut)}`);
+    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${rejoinInstructions(inv, alone, isOut)}`);
     throw new CommandError(
       ExitCode.Error,
       `${at}: nothing is to be rescued. ${
@@ -285,12 +285,12 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
   const doubts = [...others, ...strangers.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
   // The other members may have new addresses since this one stopped.
   if (newest.members.some((m) => !isHere(m.id))) {
-    const url = await calledAt(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
+    const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
     if (url !== undefined) doubts.push({ who: 'another member', why: `somebody connects to ${url}, where only members look for this one` });
   }
   return doubts.map(({ who, why }) => ({
     who,
-    why: printable(toBytes(why)),
+    why: quoteIfUnprintable(argumentToBytes(why)),
   }));
 }
 
@@ -298,7 +298,7 @@ async function refuseLiving(inv: Invocation, newest: Survivor, found: readonly S
  * Says how a member that was forced to go on alone returns to its former cluster, which serves.
  * @param isOut  whether that cluster no longer lists it
  */
-function wayBack({ flags }: Invocation, alone: Survivor, isOut: boolean): string {
+function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember, isOut: boolean): string {
   const { dataDir, rescuedFrom: copy } = alone;
   const name = nameOf(alone, alone.memberId);
   const danger = `Do not start ${name} with ${dataDir}: it was forced to go on alone, and could end the members that serve.`;
@@ -312,12 +312,12 @@ function wayBack({ flags }: Invocation, alone: Survivor, isOut: boolean): string
 }
 
 /** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
-async function listedBy(inv: Invocation, serving: readonly Pick<MemberPresence, 'endpoint'>[]): Promise<readonly Member[] | undefined> {
+async function fetchCurrentMembers(inv: CommandInvocation, serving: readonly Pick<MemberPresence, 'endpoint'>[]): Promise<readonly Member[] | undefined> {
   const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
   if (endpoints.length === 0) return undefined;
   try {
-    const { members } = await membersOf({ ...(await clientOptions(inv.flags)), endpoints }, probeMs);
-    return isProxyList(members) ? undefined : members;
+    const { members } = await fetchMemberList({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }, probeMs);
+    return isGrpcProxyMemberList(members) ? undefined : members;
   } catch (error) {
     if (error instanceof RpcError) return undefined;
     throw error;
@@ -328,7 +328,7 @@ async function listedBy(inv: Invocation, serving: readonly Pick<MemberPresence, 
  * Whether a cluster that serves does not know that the survivor ever served: then it was founded
  * again, without its data. If the survivor has replaced a founder, that cluster waits for the founder instead.
  */
-function isForgotten(newest: Survivor, now: readonly Member[] | undefined): boolean {
+function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | undefined): boolean {
   const own = newest.members.find((m) => m.id === newest.memberId);
   const there = now?.find((m) => m.ID === newest.memberId);
   if (there === undefined) return now?.some((m) => m.clientURLs.length === 0 && newest.removed.has(m.ID)) === true;
@@ -339,21 +339,21 @@ function isForgotten(newest: Survivor, now: readonly Member[] | undefined): bool
  * Whether the leader has committed less than the survivor knew to be committed, so that it cannot
  * have its data. A new leader learns only in a moment how much is committed, so it is asked twice.
  */
-async function isBehind(
-  inv: Invocation,
-  newest: Survivor,
+async function isLeaderBehind(
+  inv: CommandInvocation,
+  newest: SurvivingMember,
   answers: readonly Pick<MemberPresence, 'endpoint' | 'status'>[],
 ): Promise<boolean> {
   const leader = answers.find(({ status }) => status !== undefined && status.leader === status.header?.memberId);
   if (leader?.endpoint === undefined || (leader.status?.raftIndex ?? 0) >= newest.commit) return false;
   await new Promise((resolve) => setTimeout(resolve, newLeaderMs));
-  const again = await askAt(inv, leader.endpoint, (client) => client.call(Maintenance.status, {}, { timeoutMs: probeMs }));
+  const again = await queryEndpoint(inv, leader.endpoint, (client) => client.call(Maintenance.status, {}, { timeoutMs: probeMs }));
   return again !== undefined && again.leader === again.header?.memberId && again.raftIndex < newest.commit;
 }
 
 /** Asks one member; undefined when it does not answer. */
-async function askAt<T>(inv: Invocation, endpoint: string, ask: (client: Client) => Promise<T>): Promise<T | undefined> {
-  const client = new Client({ ...(await clientOptions(inv.flags)), endpoints: [endpoint] });
+async function queryEndpoint<T>(inv: CommandInvocation, endpoint: string, ask: (client: Client) => Promise<T>): Promise<T | undefined> {
+  const client = new Client({ ...(await clientOptionsFromFlags(inv.flags)), endpoints: [endpoint] });
   try {
     return await ask(client);
   } catch (error) {
@@ -365,7 +365,7 @@ async function askAt<T>(inv: Invocation, endpoint: string, ask: (client: Client)
 }
 
 /** @throws CommandError unless the user has confirmed that these members may be abandoned */
-function checkDoubts(inv: Invocation, doubts: readonly Doubt[]): void {
+function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly PossiblyLiveMember[]): void {
   if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;
   throw new CommandError(
     ExitCode.Error,
@@ -377,10 +377,10 @@ function checkDoubts(inv: Invocation, doubts: readonly Doubt[]): void {
 
 const entriesText = (n: number): string => (n === 1 ? '1 entry' : `${n} entries`);
 
-function report({ found, beyond, room }: Left, newest: Survivor, doubts: readonly Doubt[]): string {
+function formatRescueReport({ found, beyond, room }: SurvivingData, newest: SurvivingMember, doubts: readonly PossiblyLiveMember[]): string {
   const name = (id: bigint): string => nameOf(newest, id);
   const isHere = (m: { readonly id: bigint }): boolean => found.some((s) => s.memberId === m.id);
-  const namesOf = (members: Survivor['members']): string =>
+  const namesOf = (members: SurvivingMember['members']): string =>
     members
       .map((m) => name(m.id))
       .sort()
@@ -392,7 +392,7 @@ function report({ found, beyond, room }: Left, newest: Survivor, doubts: readonl
   // After a rescue, a member is alone in its cluster, and cannot find the others again. One that lacks
   // acknowledged writes does not start.
   const here = voters.filter((m) => found.some((s) => s.memberId === m.id && !isRescued(s) && s.lost === undefined));
-  const lines = [`Cluster ${hexId(newest.clusterId)}, ${newest.members.length} members:`];
+  const lines = [`Cluster ${formatUnpaddedHexId(newest.clusterId)}, ${newest.members.length} members:`];
   for (const s of found) {
     lines.push(
       `  ${name(s.memberId)}: log up to index ${s.lastIndex} of term ${s.lastTerm}${s === newest && found.length > 1 ? ', the newest' : ''} (${s.dataDir}${isRescued(s) ? ', rescued already, and nothing was written since' : ''})`,

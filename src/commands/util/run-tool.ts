@@ -1,50 +1,50 @@
 /** Runs an offline tool and prints its result. */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import type { Invocation } from '../cli/invocation.ts';
-import { stderr, stdout } from '../process/output.ts';
-import { progress } from '../cli/progress.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { startProgressIndicator } from '../cli/progress.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import type * as offlineTools from './offline.ts';
-import type { Tool } from '../../server/offline/tool.ts';
+import type { OfflineToolContext } from '../../server/offline/tool.ts';
 
 type Offline = typeof offlineTools;
 
 /** A flag of tools that read a store. */
-export const skipCorrupt: FlagSpec = {
+export const skipCorruptFlag: FlagSpec = {
   name: 'skip-corrupt',
   type: 'bool',
   usage: 'leave out what is damaged, and list it on standard error, instead of ending there',
   tsetcdOnly: true,
 };
 
-function tellLeftOut(what: string): void {
-  stderr(`left out: ${what}\n`);
+function reportSkipped(what: string): void {
+  writeStderr(`left out: ${what}\n`);
 }
 
 /** The flag of commands that write to a data directory. */
-export const dataDirOf = ({ flags }: Invocation): string | undefined => (flags.has('data-dir') ? flags.string('data-dir') : undefined);
+export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefined => (flags.has('data-dir') ? flags.string('data-dir') : undefined);
 
 /**
  * @param dataDir  its owner also gets what root creates
  * @throws CommandError with etcdutl's message
  */
-export async function runTool<T>(
-  inv: Invocation,
-  work: (offline: Offline, tool: Tool) => Promise<T> | T,
-  dataDir: string | undefined = dataDirOf(inv),
+export async function runOfflineTool<T>(
+  inv: CommandInvocation,
+  work: (offline: Offline, tool: OfflineToolContext) => Promise<T> | T,
+  dataDir: string | undefined = dataDirFromFlags(inv),
 ): Promise<T> {
   const offline = await import('./offline.ts');
-  const meter = await progress(inv, inv.path.spec.name);
-  const salvage = inv.flags.has(skipCorrupt.name) && inv.flags.bool(skipCorrupt.name) ? new offline.Salvage(tellLeftOut) : undefined;
+  const meter = await startProgressIndicator(inv, inv.path.spec.name);
+  const salvage = inv.flags.has(skipCorruptFlag.name) && inv.flags.bool(skipCorruptFlag.name) ? new offline.SkippedCorruptionReporter(reportSkipped) : undefined;
   // While the tool waits for another process's lock, nothing else keeps this process alive.
   const alive = setInterval(() => undefined, 1000);
   try {
-    const tool = offline.realTool(inv.flags.duration('timeout'), (p) => meter.update(p.bytes, p.totalBytes), dataDir);
+    const tool = offline.createOfflineToolContext(inv.flags.duration('timeout'), (p) => meter.update(p.bytes, p.totalBytes), dataDir);
     const result = await work(offline, { ...tool, salvage });
-    if (salvage !== undefined && salvage.count > 0) stderr(`damaged places left out: ${salvage.count}; everything else is there\n`);
+    if (salvage !== undefined && salvage.count > 0) writeStderr(`damaged places left out: ${salvage.count}; everything else is there\n`);
     return result;
   } catch (error) {
-    if (!(error instanceof offline.OfflineError)) throw error;
+    if (!(error instanceof offline.OfflineToolError)) throw error;
     throw new CommandError(error.exitCode, error.message, { cause: error });
   } finally {
     clearInterval(alive);
@@ -53,7 +53,7 @@ export async function runTool<T>(
 }
 
 /** A result, in the formats of etcdutl. */
-export interface Finding {
+export interface OfflineToolResult {
   readonly simple: readonly string[];
   readonly json: object;
   readonly fields: readonly (readonly [string, string | number])[];
@@ -61,18 +61,18 @@ export interface Finding {
 }
 
 /** @throws CommandError for a format that etcdutl does not support */
-export async function printFinding(inv: Invocation, finding: Finding): Promise<void> {
+export async function printOfflineToolResult(inv: CommandInvocation, finding: OfflineToolResult): Promise<void> {
   const format = inv.flags.string('write-out');
   switch (format) {
     case 'simple':
-      return stdout(`${finding.simple.join(', ')}\n`);
+      return writeStdout(`${finding.simple.join(', ')}\n`);
     case 'json':
-      return stdout(`${JSON.stringify(finding.json)}\n`);
+      return writeStdout(`${JSON.stringify(finding.json)}\n`);
     case 'fields':
-      return stdout(finding.fields.map(([name, value]) => `"${name}" : ${value}\n`).join(''));
+      return writeStdout(finding.fields.map(([name, value]) => `"${name}" : ${value}\n`).join(''));
     case 'table': {
-      const { box } = await import('../printers/box.ts');
-      return stdout(box(finding.header, [finding.simple]));
+      const { renderBoxTable } = await import('../printers/box.ts');
+      return writeStdout(renderBoxTable(finding.header, [finding.simple]));
     }
     case 'protobuf':
       throw new CommandError(ExitCode.BadFeature, 'protobuf not supported as output format');
@@ -82,7 +82,7 @@ export async function printFinding(inv: Invocation, finding: Finding): Promise<v
 }
 
 /** Refuses an unknown format before the work is done. @throws CommandError */
-export function checkFormat(inv: Invocation): void {
+export function checkToolOutputFormat(inv: CommandInvocation): void {
   if (!['simple', 'json', 'fields', 'table', 'protobuf'].includes(inv.flags.string('write-out')))
     throw new CommandError(ExitCode.BadFeature, 'unsupported output format');
 }

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import type { Flags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import type { NewMember } from '../../server/offline/restore.ts';
+import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
-import { checkFormat, printFinding, runTool, skipCorrupt } from './run-tool.ts';
+import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './run-tool.ts';
 
 const status: CommandSpec = {
   name: 'status',
@@ -17,19 +17,19 @@ const status: CommandSpec = {
     { command: 'snapshot status backup.db', about: 'as one line' },
     { command: 'snapshot status backup.db -w table', about: 'as a table' },
   ],
-  flags: [skipCorrupt],
+  flags: [skipCorruptFlag],
   complete: ['files'],
   async run(inv) {
     const file = inv.onlyArg('snapshot status requires exactly one argument');
     try {
-      checkFormat(inv);
+      checkToolOutputFormat(inv);
     } catch (error) {
       // As in etcdutl, report a missing file before an unknown format.
       if (!existsSync(file)) throw new CommandError(ExitCode.Error, `stat ${file}: no such file or directory`, { cause: error });
       throw error;
     }
-    const s = await runTool(inv, (offline, tool) => offline.snapshotStatus(tool, file));
-    await printFinding(inv, {
+    const s = await runOfflineTool(inv, (offline, tool) => offline.readSnapshotStatus(tool, file));
+    await printOfflineToolResult(inv, {
       simple: [s.hash.toString(16), String(s.revision), String(s.totalKey), humanBytes(s.totalSize), s.version],
       json: { hash: s.hash, revision: s.revision, totalKey: s.totalKey, totalSize: s.totalSize, version: s.version },
       fields: [
@@ -44,12 +44,12 @@ const status: CommandSpec = {
   },
 };
 
-export function byName(flags: readonly FlagSpec[]): FlagSpec[] {
+export function sortFlagsByName(flags: readonly FlagSpec[]): FlagSpec[] {
   return [...flags].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** Flags that describe the member of the new cluster. */
-export const newMemberFlags: readonly FlagSpec[] = [
+export const restoreMemberFlags: readonly FlagSpec[] = [
   { name: 'bump-revision', type: 'uint', usage: 'raise the newest revision by so much' },
   { name: 'data-dir', type: 'string', value: 'DIR', usage: 'the new data directory; NAME.etcd when not given', complete: 'files' },
   {
@@ -84,7 +84,7 @@ export const newMemberFlags: readonly FlagSpec[] = [
   },
 ];
 
-export function newMember(flags: Flags): NewMember {
+export function parseRestoreMemberFlags(flags: ParsedFlags): RestoredMemberOptions {
   return {
     name: flags.string('name'),
     dataDir: flags.string('data-dir'),
@@ -117,8 +117,8 @@ const restore: CommandSpec = {
       about: 'all that is sound of a damaged file',
     },
   ],
-  flags: byName([
-    ...newMemberFlags,
+  flags: sortFlagsByName([
+    ...restoreMemberFlags,
     {
       name: 'initial-memory-map-size',
       type: 'uint',
@@ -126,20 +126,20 @@ const restore: CommandSpec = {
       value: 'BYTES',
       usage: 'accepted for compatibility; nothing is mapped',
     },
-    skipCorrupt,
+    skipCorruptFlag,
     { name: 'skip-hash-check', type: 'bool', usage: 'accept a file without checksum, such as one copied from a data directory' },
   ]),
   complete: ['files'],
   async run(inv) {
     const path = inv.onlyArg('snapshot restore requires exactly one argument');
     const { flags } = inv;
-    await runTool(inv, (offline, tool) =>
-      offline.restoreSnapshot(tool, { path, skipHashCheck: flags.bool('skip-hash-check'), ...newMember(flags) }),
+    await runOfflineTool(inv, (offline, tool) =>
+      offline.restoreSnapshot(tool, { path, skipHashCheck: flags.bool('skip-hash-check'), ...parseRestoreMemberFlags(flags) }),
     );
   },
 };
 
-export const utilSnapshot: CommandSpec = {
+export const etcdutlSnapshotCommand: CommandSpec = {
   name: 'snapshot',
   summary: 'Look at snapshot files and restore from them',
   about: ['Works on the files of `snapshot save`, and on database files.'],

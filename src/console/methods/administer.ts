@@ -2,20 +2,20 @@
 import { Auth } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { reasonOf } from '../../client/errors.ts';
-import { callMs, type ClusterAccess } from '../access.ts';
-import { BadQuestion, rangeOf } from '../bytes.ts';
-import type { Answer, Permission } from '../protocol.ts';
-import { type Question, textOf } from './question.ts';
-import { types } from './users.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
+import { BadRequest, parseWireRange } from '../bytes.ts';
+import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
+import { type ConsoleRequest, requireStringField } from './question.ts';
+import { permissionTypeNames } from './users.ts';
 
-const soon = { timeoutMs: callMs };
+const callOptions = { timeoutMs: clusterCallTimeoutMs };
 
-export async function administer({ access, ask }: Question<'administer'>): Promise<Answer<'administer'>> {
+export async function handleAuthChange({ access, ask }: ConsoleRequest<'administer'>): Promise<ConsoleResponse<'administer'>> {
   const { client } = access;
   const named = (value: unknown, what: string): string => {
-    const text = textOf(value, what);
-    if (text === '') throw new BadQuestion(`${what} is empty`);
+    const text = requireStringField(value, what);
+    if (text === '') throw new BadRequest(`${what} is empty`);
     return text;
   };
   switch (ask.what) {
@@ -23,51 +23,51 @@ export async function administer({ access, ask }: Question<'administer'>): Promi
       await addUser(access, named(ask.name, 'the name'), named(ask.password, 'the password'), ask.permission);
       return {};
     case 'delete-user':
-      await client.call(Auth.userDelete, { name: named(ask.name, 'the name') }, soon);
+      await client.call(Auth.userDelete, { name: named(ask.name, 'the name') }, callOptions);
       return {};
     case 'set-password':
       await client.call(
         Auth.userChangePassword,
         { name: named(ask.name, 'the name'), password: named(ask.password, 'the password') },
-        soon,
+        callOptions,
       );
       return {};
     case 'give-role':
-      await client.call(Auth.userGrantRole, { user: named(ask.name, 'the name'), role: named(ask.role, 'the role') }, soon);
+      await client.call(Auth.userGrantRole, { user: named(ask.name, 'the name'), role: named(ask.role, 'the role') }, callOptions);
       return {};
     case 'take-role':
-      await client.call(Auth.userRevokeRole, { name: named(ask.name, 'the name'), role: named(ask.role, 'the role') }, soon);
+      await client.call(Auth.userRevokeRole, { name: named(ask.name, 'the name'), role: named(ask.role, 'the role') }, callOptions);
       return {};
     case 'add-role':
       await addRole(access, named(ask.role, 'the role'), ask.permission);
       return {};
     case 'delete-role':
-      await client.call(Auth.roleDelete, { role: named(ask.role, 'the role') }, soon);
+      await client.call(Auth.roleDelete, { role: named(ask.role, 'the role') }, callOptions);
       return {};
     case 'grant':
-      await allowMore(access, named(ask.role, 'the role'), ask.permission);
+      await extendPermission(access, named(ask.role, 'the role'), ask.permission);
       return {};
     case 'revoke':
-      await client.call(Auth.roleRevokePermission, { role: named(ask.role, 'the role'), ...rangeOf(ask.range) }, soon);
+      await client.call(Auth.roleRevokePermission, { role: named(ask.role, 'the role'), ...parseWireRange(ask.range) }, callOptions);
       return {};
     case 'switch':
-      if (ask.on) await enable(access);
-      else await client.call(Auth.authDisable, {}, soon);
+      if (ask.on) await enableAuth(access);
+      else await client.call(Auth.authDisable, {}, callOptions);
       return {};
     default:
-      throw new BadQuestion('there is no such change');
+      throw new BadRequest('there is no such change');
   }
 }
 
 /** As the command `auth enable` does, gives the user root the role root if it is missing. */
-async function enable({ client }: ClusterAccess): Promise<void> {
+async function enableAuth({ client }: ClusterAccess): Promise<void> {
   try {
-    await client.call(Auth.authEnable, {}, soon);
+    await client.call(Auth.authEnable, {}, callOptions);
   } catch (error) {
-    if (!(error instanceof RpcError) || reasonOf(error.status) !== 'rootRoleNotExist') throw error;
-    await client.call(Auth.roleAdd, { name: 'root' }, soon).catch(() => undefined);
-    await client.call(Auth.userGrantRole, { user: 'root', role: 'root' }, soon);
-    await client.call(Auth.authEnable, {}, soon);
+    if (!(error instanceof RpcError) || etcdErrorName(error.status) !== 'rootRoleNotExist') throw error;
+    await client.call(Auth.roleAdd, { name: 'root' }, callOptions).catch(() => undefined);
+    await client.call(Auth.userGrantRole, { user: 'root', role: 'root' }, callOptions);
+    await client.call(Auth.authEnable, {}, callOptions);
   }
 }
 
@@ -75,13 +75,13 @@ async function enable({ client }: ClusterAccess): Promise<void> {
  * Adds a role. If its permission is refused, the role is deleted, so that its name is free for the
  * next attempt.
  */
-async function addRole(access: ClusterAccess, name: string, permission: Permission | undefined): Promise<void> {
-  await access.client.call(Auth.roleAdd, { name }, soon);
+async function addRole(access: ClusterAccess, name: string, permission: ConsolePermission | undefined): Promise<void> {
+  await access.client.call(Auth.roleAdd, { name }, callOptions);
   if (permission === undefined) return;
   try {
     await grant(access, name, permission);
   } catch (error) {
-    await access.client.call(Auth.roleDelete, { role: name }, soon).catch(() => undefined);
+    await access.client.call(Auth.roleDelete, { role: name }, callOptions).catch(() => undefined);
     throw error;
   }
 }
@@ -90,40 +90,40 @@ async function addRole(access: ClusterAccess, name: string, permission: Permissi
  * Adds a user. With a permission, the user gets it from a new role of the same name. If a step
  * fails, the earlier ones are undone.
  */
-async function addUser(access: ClusterAccess, name: string, password: string, permission: Permission | undefined): Promise<void> {
+async function addUser(access: ClusterAccess, name: string, password: string, permission: ConsolePermission | undefined): Promise<void> {
   const { client } = access;
   if (permission === undefined) {
-    await client.call(Auth.userAdd, { name, password }, soon);
+    await client.call(Auth.userAdd, { name, password }, callOptions);
     return;
   }
   // An existing role is refused, since other users may have it, and must not get more rights.
   await addRole(access, name, permission);
   let isAdded = false;
   try {
-    await client.call(Auth.userAdd, { name, password }, soon);
+    await client.call(Auth.userAdd, { name, password }, callOptions);
     isAdded = true;
-    await client.call(Auth.userGrantRole, { user: name, role: name }, soon);
+    await client.call(Auth.userGrantRole, { user: name, role: name }, callOptions);
   } catch (error) {
-    if (isAdded) await client.call(Auth.userDelete, { name }, soon).catch(() => undefined);
-    await client.call(Auth.roleDelete, { role: name }, soon).catch(() => undefined);
+    if (isAdded) await client.call(Auth.userDelete, { name }, callOptions).catch(() => undefined);
+    await client.call(Auth.roleDelete, { role: name }, callOptions).catch(() => undefined);
     throw error;
   }
 }
 
-async function grant({ client }: ClusterAccess, name: string, { type, range }: Permission): Promise<void> {
-  const permType = types.indexOf(type) as 0 | 1 | 2 | -1;
-  if (permType < 0) throw new BadQuestion('a permission is to read, write, or both');
-  await client.call(Auth.roleGrantPermission, { name, perm: { permType: permType as 0 | 1 | 2, ...rangeOf(range) } }, soon);
+async function grant({ client }: ClusterAccess, name: string, { type, range }: ConsolePermission): Promise<void> {
+  const permType = permissionTypeNames.indexOf(type) as 0 | 1 | 2 | -1;
+  if (permType < 0) throw new BadRequest('a permission is to read, write, or both');
+  await client.call(Auth.roleGrantPermission, { name, perm: { permType: permType as 0 | 1 | 2, ...parseWireRange(range) } }, callOptions);
 }
 
 /**
  * Adds a permission to those of a role. The cluster keeps one for each range, and a new one would
  * replace it: who may write would only read afterwards.
  */
-async function allowMore(access: ClusterAccess, role: string, permission: Permission): Promise<void> {
-  const { key, rangeEnd } = rangeOf(permission.range);
-  const { perm } = await access.client.call(Auth.roleGet, { role }, soon);
+async function extendPermission(access: ClusterAccess, role: string, permission: ConsolePermission): Promise<void> {
+  const { key, rangeEnd } = parseWireRange(permission.range);
+  const { perm } = await access.client.call(Auth.roleGet, { role }, callOptions);
   const before = perm.find((one) => equalBytes(one.key, key) && equalBytes(one.rangeEnd, rangeEnd));
-  const adds = before !== undefined && types[before.permType] !== permission.type;
+  const adds = before !== undefined && permissionTypeNames[before.permType] !== permission.type;
   await grant(access, role, adds ? { ...permission, type: 'readwrite' } : permission);
 }

@@ -6,46 +6,46 @@ import type { Clock } from '../../base/clock.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { Client } from '../../client/client.ts';
-import { findingsOf } from '../../client/cluster-health.ts';
+import { diagnoseClusterHealth } from '../../client/cluster-health.ts';
 import type { MemberPresence } from '../../client/presence.ts';
-import { whoIsThere } from '../../client/who-is-there.ts';
-import { hexOf } from '../bytes.ts';
-import type { Answer, Finding, MemberLine, MemberStatus } from '../protocol.ts';
-import { eachOf, type Question } from './question.ts';
+import { checkCluster } from '../../client/who-is-there.ts';
+import { idToHex } from '../bytes.ts';
+import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
+import { mapWithConcurrency, type ConsoleRequest } from './question.ts';
 
 /** A healthy member answers at once. Longest wait for a status, ms. */
 const statusMs = 2_000;
-export const membersAtOnce = 16;
+export const memberCallConcurrency = 16;
 /** The result of a check of the members and their connections is kept for this long, ms. */
-const judgementMs = 10_000;
+const diagnosisCacheMs = 10_000;
 /** An answer waits this long for the first such check when a member does not serve, ms. */
-const judgeMs = 1_000;
+const diagnosisWaitMs = 1_000;
 /** From this number of voters on, all may serve although two of them have no connection. */
-const votersMayPart = 3;
+const partialPartitionVotersMin = 3;
 
 /** The URLs at which a member is reached from here; empty for a member that has not started yet. */
-export function urlsOf(access: ClusterAccess, member: Member): readonly string[] {
+export function reachableMemberUrls(access: ClusterAccess, member: Member): readonly string[] {
   return access.detours.get(member.ID) ?? member.clientURLs;
 }
 
 /** A gRPC proxy lists itself in place of the members, without an id. Any member may answer behind it. */
-export const isProxy = ({ ID }: Member): boolean => ID === 0n;
+export const isGrpcProxyMember = ({ ID }: Member): boolean => ID === 0n;
 
 /**
  * Finds the member itself. Its URLs may lead to others, too: charts for Kubernetes let each member
  * also advertise the address of the whole service.
  * @throws RpcError if none of them leads to it
  */
-export async function reach(
+export async function connectToMember(
   access: ClusterAccess,
   member: Member,
   options: CallOptions,
 ): Promise<{ readonly client: Client; readonly status: StatusResponse }> {
-  const urls = new Set([...urlsOf(access, member), ...member.clientURLs]);
+  const urls = new Set([...reachableMemberUrls(access, member), ...member.clientURLs]);
   const ask = async (url: string): Promise<{ client: Client; status: StatusResponse }> => {
     const client = access.member([url]);
     const status = await client.status(options);
-    if (!isProxy(member) && status.header?.memberId !== member.ID)
+    if (!isGrpcProxyMember(member) && status.header?.memberId !== member.ID)
       throw new RpcError({ code: Code.Unavailable, message: `another member answers at ${url}` }, { unsent: true });
     return { client, status };
   };
@@ -55,8 +55,8 @@ export async function reach(
 }
 
 /** Finds members at the given endpoints that do not answer at the URLs they advertise. */
-async function findDetours(access: ClusterAccess, options: CallOptions): Promise<void> {
-  await eachOf(access.client.endpoints, membersAtOnce, async (endpoint) => {
+async function findAlternateEndpoints(access: ClusterAccess, options: CallOptions): Promise<void> {
+  await mapWithConcurrency(access.client.endpoints, memberCallConcurrency, async (endpoint) => {
     const status = await access
       .member([endpoint])
       .status(options)
@@ -66,7 +66,7 @@ async function findDetours(access: ClusterAccess, options: CallOptions): Promise
 }
 
 /** Reads the list of members linearizably; without a leader, as one member knows it. */
-export async function membersOf(access: ClusterAccess, options: CallOptions): Promise<Member[]> {
+export async function fetchMemberList(access: ClusterAccess, options: CallOptions): Promise<Member[]> {
   const list = (linearizable: boolean): Promise<MemberListResponse> => access.client.call(Cluster.memberList, { linearizable }, options);
   // A member without a leader holds the first question back until its timeout.
   const withoutLeader = async (): Promise<MemberListResponse> => {
@@ -78,14 +78,14 @@ export async function membersOf(access: ClusterAccess, options: CallOptions): Pr
   return members;
 }
 
-function statusOf(s: StatusResponse, tookMs: number): MemberStatus {
+function toMemberStatus(s: StatusResponse, tookMs: number): MemberStatus {
   return {
     version: s.version,
     storageVersion: s.storageVersion,
     dbSize: s.dbSize,
     dbSizeInUse: s.dbSizeInUse,
     quota: s.dbSizeQuota,
-    leader: s.leader === 0n ? '' : hexOf(s.leader),
+    leader: s.leader === 0n ? '' : idToHex(s.leader),
     raftTerm: s.raftTerm,
     raftIndex: s.raftIndex,
     appliedIndex: s.raftAppliedIndex,
@@ -94,13 +94,13 @@ function statusOf(s: StatusResponse, tookMs: number): MemberStatus {
   };
 }
 
-export async function cluster({ access, clock, signal }: Question<'cluster'>): Promise<Answer<'cluster'>> {
+export async function handleClusterState({ access, clock, signal }: ConsoleRequest<'cluster'>): Promise<ConsoleResponse<'cluster'>> {
   const options = { timeoutMs: statusMs, signal };
   const alarms = access.client.alarms(options).catch(() => []);
   let revision = 0;
-  const ask = async (m: Member): Promise<MemberLine> => {
+  const ask = async (m: Member): Promise<MemberOverview> => {
     const line = {
-      id: hexOf(m.ID),
+      id: idToHex(m.ID),
       name: m.name,
       peerUrls: m.peerURLs,
       clientUrls: m.clientURLs,
@@ -109,28 +109,28 @@ export async function cluster({ access, clock, signal }: Question<'cluster'>): P
     if (m.clientURLs.length === 0) return line;
     const began = performance.now();
     try {
-      const { status } = await reach(access, m, options);
+      const { status } = await connectToMember(access, m, options);
       revision = Math.max(revision, status.header?.revision ?? 0);
-      return { ...line, status: statusOf(status, performance.now() - began) };
+      return { ...line, status: toMemberStatus(status, performance.now() - began) };
     } catch (error) {
-      return { ...line, unreachable: reasonOf(error) };
+      return { ...line, unreachable: rootCauseMessage(error) };
     }
   };
-  const known = await membersOf(access, options);
-  let members = await eachOf(known, membersAtOnce, ask);
+  const known = await fetchMemberList(access, options);
+  let members = await mapWithConcurrency(known, memberCallConcurrency, ask);
   if (access.detours.size === 0 && members.some((m) => m.unreachable !== undefined)) {
-    await findDetours(access, options);
-    const lines = known.map((m, i) => [m, members[i] as MemberLine] as const);
-    members = await eachOf(lines, membersAtOnce, async ([m, line]) =>
+    await findAlternateEndpoints(access, options);
+    const lines = known.map((m, i) => [m, members[i] as MemberOverview] as const);
+    members = await mapWithConcurrency(lines, memberCallConcurrency, async ([m, line]) =>
       line.unreachable !== undefined && access.detours.has(m.ID) ? ask(m) : line,
     );
   }
   const leader = members.map((m) => m.status?.leader ?? '').find((id) => id !== '') ?? '';
   const isImpaired = members.some((m) => m.status === undefined || m.status.leader === '');
-  if (isImpaired || members.filter((m) => !m.learner).length >= votersMayPart) {
-    const { latest, found: soon } = judge(access, known, members, clock);
+  if (isImpaired || members.filter((m) => !m.learner).length >= partialPartitionVotersMin) {
+    const { latest, found: soon } = diagnoseMembers(access, known, members, clock);
     // The page does not wait for the whole check. Later answers contain the rest.
-    const patience = new Promise<readonly MemberPresence[]>((resolve) => clock.after(isImpaired ? judgeMs : 0, () => resolve([])));
+    const patience = new Promise<readonly MemberPresence[]>((resolve) => clock.after(isImpaired ? diagnosisWaitMs : 0, () => resolve([])));
     const found = latest ?? (await Promise.race([soon, patience]));
     members = members.map((line, i) => {
       const { presence, takesPart, apartFrom, why = '' } = found[i] ?? {};
@@ -138,22 +138,22 @@ export async function cluster({ access, clock, signal }: Question<'cluster'>): P
         ...line,
         presence,
         takesPart,
-        apartFrom: apartFrom?.map(hexOf),
+        apartFrom: apartFrom?.map(idToHex),
         ...(line.unreachable === undefined || why === '' ? {} : { unreachable: why }),
       };
     });
   }
   // Only a leader can list the alarms.
   const isLeaderless = leader === '' && members.some((m) => m.status !== undefined);
-  const raised = (isLeaderless ? [] : await alarms).map(({ memberId, alarm }): Finding => ({
+  const raised = (isLeaderless ? [] : await alarms).map(({ memberId, alarm }): HealthFinding => ({
     kind: alarm === 'NOSPACE' ? 'no-space' : 'corrupt',
     severe: true,
-    member: hexOf(memberId),
+    member: idToHex(memberId),
   }));
-  return { members, leader, revision, findings: [...raised, ...findingsOf(members, leader)] };
+  return { members, leader, revision, findings: [...raised, ...diagnoseClusterHealth(members, leader)] };
 }
 
-interface Judgement {
+interface Diagnosis {
   /** The members' answers that led to this check. */
   readonly about: string;
   readonly untilMs: number;
@@ -161,7 +161,7 @@ interface Judgement {
   /** The last result for the same answers, also while they are checked again. */
   latest: readonly MemberPresence[] | undefined;
 }
-const judgements = new WeakMap<ClusterAccess, Judgement>();
+const diagnoses = new WeakMap<ClusterAccess, Diagnosis>();
 
 /**
  * Finds out whether members that do not serve are gone, cut off, refuse this visitor, or are only
@@ -169,17 +169,17 @@ const judgements = new WeakMap<ClusterAccess, Judgement>();
  * seconds and many connections, so the result is kept for a while, as long as it concerns the same
  * members.
  */
-function judge(access: ClusterAccess, known: readonly Member[], lines: readonly MemberLine[], clock: Clock): Judgement {
+function diagnoseMembers(access: ClusterAccess, known: readonly Member[], lines: readonly MemberOverview[], clock: Clock): Diagnosis {
   const about = lines.map(({ id, status }) => `${id} ${status?.leader ?? 'silent'}`).join();
-  const before = judgements.get(access);
+  const before = diagnoses.get(access);
   if (before?.about === about && before.untilMs > clock.mono()) return before;
-  const found = whoIsThere(access.network, { members: known, timeoutMs: statusMs }).then(
+  const found = checkCluster(access.network, { members: known, timeoutMs: statusMs }).then(
     ({ members }) => members,
     () => [],
   );
   const latest = before?.about === about ? before.latest : undefined;
-  const judgement: Judgement = { about, untilMs: clock.mono() + judgementMs, found, latest };
-  judgements.set(access, judgement);
+  const judgement: Diagnosis = { about, untilMs: clock.mono() + diagnosisCacheMs, found, latest };
+  diagnoses.set(access, judgement);
   void found.then((members) => (judgement.latest = members));
   return judgement;
 }
@@ -187,7 +187,7 @@ function judge(access: ClusterAccess, known: readonly Member[], lines: readonly 
 /**
  * The innermost cause says why nobody answered; the outer error only says that the time is over.
  */
-export function reasonOf(error: unknown): string {
+export function rootCauseMessage(error: unknown): string {
   let at = error as Error;
   while (at.cause instanceof Error) at = at.cause;
   return at.message;

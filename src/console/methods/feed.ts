@@ -4,26 +4,26 @@
  */
 import type { Event } from '../../api/gen/mvccpb.ts';
 import type { Watcher } from '../../client/watch.ts';
-import { userOf } from '../access.ts';
-import { disjoint, hexOf, rangeOf, type WireRange } from '../bytes.ts';
-import { focusTest, Gathered } from '../gathered.ts';
-import type { FeedLine, RunningBatch, Trouble } from '../protocol.ts';
-import { isReplaced, provenStore } from '../reached-cluster.ts';
-import { readRange } from '../reads.ts';
-import { listOf, numberOf, type Question, textOf } from './question.ts';
-import { troubleOf } from './trouble.ts';
+import { effectiveUserName } from '../access.ts';
+import { mergeOverlappingRanges, idToHex, parseWireRange, type WireRange } from '../bytes.ts';
+import { createFocusFilter, FeedChangeBuffer } from '../gathered.ts';
+import type { FeedMessage, RunningBatch, ClusterProblem } from '../protocol.ts';
+import { isStoreReplaced, createStoreIdentityProof } from '../reached-cluster.ts';
+import { readRangeWithStaleFallback } from '../reads.ts';
+import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './question.ts';
+import { detectClusterProblem } from './trouble.ts';
 
 /**
  * Changes are collected for this long, ms. Then one line contains up to `changesMax` of them, and
  * up to `focusedMax` of those in focus.
  */
-const gatherMs = 200;
+const batchWindowMs = 200;
 const changesMax = 100;
 const focusedMax = 1_000;
 /** Without changes, a line is sent after this time, ms, so that no proxy closes the connection. */
-const quietMs = 15_000;
+const keepAliveMs = 15_000;
 /** Interval at which the cluster is asked whether it serves, ms. */
-const troubleMs = 2_000;
+const healthCheckMs = 2_000;
 /**
  * Interval at which the store is proven anew, ms. An old proof is worth nothing after a compaction,
  * and clusters compact every few minutes.
@@ -32,14 +32,14 @@ const proofMs = 60_000;
 /** Ranges of one feed. A user's roles may name that many. */
 const rangesMax = 1_000;
 
-export async function feed(question: Question<'feed'>): Promise<undefined> {
+export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promise<undefined> {
   const { signal, clock, send } = question;
-  const following = new Following(question);
-  void following.lookForTrouble();
+  const following = new FeedSession(question);
+  void following.checkClusterHealth();
   while (!following.ended) {
-    if (!following.hasNews) await following.news(quietMs);
+    if (!following.hasUpdates) await following.news(keepAliveMs);
     // Changes rarely come alone, so wait for more.
-    if (following.hasChanges && !following.ended) await new Promise<void>((resolve) => clock.after(gatherMs, resolve));
+    if (following.hasChanges && !following.ended) await new Promise<void>((resolve) => clock.after(batchWindowMs, resolve));
     // Only as the first answer does a refusal let the page ask for a login.
     if (following.failure !== undefined && !following.hasChanges) break;
     const line = await following.line();
@@ -53,22 +53,22 @@ export async function feed(question: Question<'feed'>): Promise<undefined> {
 const idsOf = (runs: readonly RunningBatch[]): string => runs.map(({ id }) => id).join();
 
 /** The state of one feed: what has arrived, and what was sent. */
-class Following {
+class FeedSession {
   ended = false;
   failure: Error | undefined;
-  readonly #question: Question<'feed'>;
+  readonly #question: ConsoleRequest<'feed'>;
   readonly #watchers: readonly Watcher[];
   readonly #focus: WireRange | undefined;
   readonly #isFocused: (event: Event) => boolean;
-  readonly #all = new Gathered(changesMax);
-  readonly #focused = new Gathered(focusedMax);
+  readonly #all = new FeedChangeBuffer(changesMax);
+  readonly #focused = new FeedChangeBuffer(focusedMax);
   /** Watches that no member has confirmed yet. */
   #unopened: number;
-  #toldOpened = false;
+  #sentOpened = false;
   #revision = 0;
   #from = 0;
-  #trouble: Trouble | undefined;
-  #toldTrouble: Trouble | undefined;
+  #problem: ClusterProblem | undefined;
+  #sentProblem: ClusterProblem | undefined;
   /** A watch was opened, perhaps in another store than the page has seen. */
   #isDoubtful = false;
   /** A member opened a watch at an older revision than one that was seen before. */
@@ -77,23 +77,23 @@ class Following {
   /** Names the store; empty while it is unknown. */
   #proof: string;
   #provenAt = -Infinity;
-  #toldProof: string;
+  #sentProof: string;
   #isChecking = false;
   #running: readonly RunningBatch[] = [];
-  #toldRunning: readonly RunningBatch[] = [];
+  #sentRunning: readonly RunningBatch[] = [];
   #interrupted: readonly string[] = [];
-  #toldInterrupted: readonly string[] = [];
+  #sentInterrupted: readonly string[] = [];
   readonly #stopListening: () => void;
   /** 0 while it is unknown. */
   #clusterId = 0n;
-  #toldClusterId = 0n;
+  #sentClusterId = 0n;
   #wake: (() => void) | undefined;
 
-  constructor(question: Question<'feed'>) {
+  constructor(question: ConsoleRequest<'feed'>) {
     const { access, ask, signal } = question;
     this.#question = question;
-    this.#proof = this.#toldProof = ask.proof === undefined ? '' : textOf(ask.proof, 'the proof of the store');
-    const user = userOf(access);
+    this.#proof = this.#sentProof = ask.proof === undefined ? '' : requireStringField(ask.proof, 'the proof of the store');
+    const user = effectiveUserName(access);
     const look = (): void => {
       this.#running = question.runs.of(user);
       this.#interrupted = question.runs.interrupted.of(user).map(({ id }) => id);
@@ -101,14 +101,14 @@ class Following {
     };
     look();
     this.#stopListening = question.runs.listen(look);
-    this.#focus = ask.focus === undefined ? undefined : rangeOf(ask.focus.range);
-    this.#isFocused = this.#focus === undefined ? () => false : focusTest(this.#focus, textOf(ask.focus?.text, 'the text'));
-    const ranges = disjoint(listOf(ask.ranges, 'ranges', rangesMax).map(rangeOf));
+    this.#focus = ask.focus === undefined ? undefined : parseWireRange(ask.focus.range);
+    this.#isFocused = this.#focus === undefined ? () => false : createFocusFilter(this.#focus, requireStringField(ask.focus?.text, 'the text'));
+    const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange));
     this.#unopened = ranges.length;
     signal.addEventListener('abort', () => this.#end(undefined), { once: true });
     // All watches share one stream to the cluster. They start at `since`, not after it: a member
     // reports no progress to a client while one of its watches starts in the future.
-    const startRevision = ask.since === undefined ? undefined : numberOf(ask.since, 'the revision');
+    const startRevision = ask.since === undefined ? undefined : requireUintField(ask.since, 'the revision');
     this.#watchers = ranges.map((range) => access.client.watchRange(range, { signal, startRevision }));
     for (const watcher of this.#watchers) this.#follow(watcher);
   }
@@ -158,11 +158,11 @@ class Following {
     return !this.#all.isEmpty;
   }
 
-  get hasNews(): boolean {
-    const opens = !this.#toldOpened && this.#unopened === 0;
-    const moved = this.#toldOpened && (this.#clusterId !== this.#toldClusterId || this.#proof !== this.#toldProof);
-    const runs = idsOf(this.#running) !== idsOf(this.#toldRunning) || this.#interrupted.join() !== this.#toldInterrupted.join();
-    const isTroubled = this.#trouble?.kind !== this.#toldTrouble?.kind;
+  get hasUpdates(): boolean {
+    const opens = !this.#sentOpened && this.#unopened === 0;
+    const moved = this.#sentOpened && (this.#clusterId !== this.#sentClusterId || this.#proof !== this.#sentProof);
+    const runs = idsOf(this.#running) !== idsOf(this.#sentRunning) || this.#interrupted.join() !== this.#sentInterrupted.join();
+    const isTroubled = this.#problem?.kind !== this.#sentProblem?.kind;
     return this.ended || this.#isReplaced || this.hasChanges || opens || moved || runs || isTroubled;
   }
 
@@ -175,15 +175,15 @@ class Following {
         resolve();
       };
       const timer = this.#question.clock.after(ms, finish);
-      this.#wake = () => (this.hasNews ? finish() : undefined);
+      this.#wake = () => (this.hasUpdates ? finish() : undefined);
     });
   }
 
-  async lookForTrouble(): Promise<void> {
+  async checkClusterHealth(): Promise<void> {
     const { access, clock, signal } = this.#question;
     let before = access.client.endpoints;
     while (!this.ended) {
-      this.#trouble = await troubleOf(access, signal).catch(() => undefined);
+      this.#problem = await detectClusterProblem(access, signal).catch(() => undefined);
       // The watches would stay with members that get no more calls, so the page has to open another feed.
       const { endpoints } = access.client;
       if (before.some((endpoint) => !endpoints.includes(endpoint))) this.#end(undefined);
@@ -191,7 +191,7 @@ class Following {
       // Without a leader, this takes seconds.
       void this.#checkStore();
       this.#wake?.();
-      await new Promise<void>((resolve) => clock.after(troubleMs, resolve));
+      await new Promise<void>((resolve) => clock.after(healthCheckMs, resolve));
     }
   }
 
@@ -208,7 +208,7 @@ class Following {
    */
   async #checkStore(): Promise<void> {
     const { access, ask, clock, signal } = this.#question;
-    const [range] = ask.ranges.map(rangeOf);
+    const [range] = ask.ranges.map(parseWireRange);
     const isDue = this.#proof === '' || this.#isBehind || clock.mono() - this.#provenAt >= proofMs;
     if (range === undefined || this.#isChecking || !(isDue || this.#isDoubtful)) return;
     const seen = this.#seen;
@@ -216,9 +216,9 @@ class Following {
     this.#isChecking = true;
     this.#isDoubtful = false;
     try {
-      this.#isReplaced ||= await isReplaced(access, before, signal);
+      this.#isReplaced ||= await isStoreReplaced(access, before, signal);
       if (isDue && !this.#isReplaced) {
-        const { proof, revision } = await provenStore(access, range, before, signal);
+        const { proof, revision } = await createStoreIdentityProof(access, range, before, signal);
         this.#isReplaced = revision < seen;
         this.#isBehind = false;
         this.#proof = proof;
@@ -232,25 +232,25 @@ class Following {
   }
 
   /** Takes what has not been sent yet. */
-  async line(): Promise<FeedLine> {
-    const opens = !this.#toldOpened && this.#unopened === 0;
+  async line(): Promise<FeedMessage> {
+    const opens = !this.#sentOpened && this.#unopened === 0;
     if (opens) await this.#addLastChange().catch(() => undefined);
-    this.#toldOpened ||= opens;
-    this.#toldTrouble = this.#trouble;
-    this.#toldClusterId = this.#clusterId;
-    const proof = this.#proof === this.#toldProof || this.#isReplaced ? undefined : this.#proof;
-    this.#toldProof = this.#proof;
-    this.#toldRunning = this.#running = this.#question.runs.of(userOf(this.#question.access));
-    this.#toldInterrupted = this.#interrupted;
+    this.#sentOpened ||= opens;
+    this.#sentProblem = this.#problem;
+    this.#sentClusterId = this.#clusterId;
+    const proof = this.#proof === this.#sentProof || this.#isReplaced ? undefined : this.#proof;
+    this.#sentProof = this.#proof;
+    this.#sentRunning = this.#running = this.#question.runs.of(effectiveUserName(this.#question.access));
+    this.#sentInterrupted = this.#interrupted;
     if (this.#isReplaced) this.#end(undefined);
     return {
       revision: this.#revision,
       ...this.#all.take(),
       ...(opens ? { opened: true, from: this.#from } : {}),
       ...(this.#focus === undefined ? {} : { focused: this.#focused.take() }),
-      ...(this.#trouble === undefined ? {} : { trouble: this.#trouble }),
+      ...(this.#problem === undefined ? {} : { trouble: this.#problem }),
       ...(this.#isReplaced ? { replaced: true } : {}),
-      ...(this.#clusterId === 0n ? {} : { clusterId: hexOf(this.#clusterId) }),
+      ...(this.#clusterId === 0n ? {} : { clusterId: idToHex(this.#clusterId) }),
       ...(proof === undefined ? {} : { proof }),
       ...(this.#running.length === 0 ? {} : { running: this.#running }),
       ...(this.#interrupted.length === 0 ? {} : { interrupted: this.#interrupted }),
@@ -265,7 +265,7 @@ class Following {
     const { access, signal } = this.#question;
     if (this.#focus === undefined || this.#focus.rangeEnd.length > 0) return;
     const { key } = this.#focus;
-    const { kvs, header } = await readRange(access, { key, keysOnly: true }, signal);
+    const { kvs, header } = await readRangeWithStaleFallback(access, { key, keysOnly: true }, signal);
     const gone = { key, value: new Uint8Array(), createRevision: 0, modRevision: header?.revision ?? 0, version: 0, lease: 0n };
     this.#focused.add({ type: kvs[0] === undefined ? 1 : 0, kv: kvs[0] ?? gone, prevKv: undefined });
   }

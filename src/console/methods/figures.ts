@@ -1,16 +1,16 @@
 /** Reads from a member's metrics the figures that the plots show. */
-import { metricSamples } from '../../client/metrics-text.ts';
-import { hexOf } from '../bytes.ts';
-import type { Answer, FigureName, Figures } from '../protocol.ts';
-import { isProxy, membersAtOnce, membersOf, urlsOf } from './cluster.ts';
-import { eachOf, type Question } from './question.ts';
+import { parseMetricSamples } from '../../client/metrics-text.ts';
+import { idToHex } from '../bytes.ts';
+import type { ConsoleResponse, PlotMetricName, MemberMetricsSample } from '../protocol.ts';
+import { isGrpcProxyMember, memberCallConcurrency, fetchMemberList, reachableMemberUrls } from './cluster.ts';
+import { mapWithConcurrency, type ConsoleRequest } from './question.ts';
 
 const listMs = 2_000;
 
 /**
  * The metrics that are summed for each figure. With `labels`, only series that contain them count.
  */
-const series: Readonly<Record<FigureName, { readonly name: string; readonly labels?: string }>> = {
+const series: Readonly<Record<PlotMetricName, { readonly name: string; readonly labels?: string }>> = {
   puts: { name: 'etcd_mvcc_put_total' },
   ranges: { name: 'etcd_mvcc_range_total' },
   txns: { name: 'etcd_mvcc_txn_total' },
@@ -28,28 +28,28 @@ const series: Readonly<Record<FigureName, { readonly name: string; readonly labe
   memoryBytes: { name: 'process_resident_memory_bytes' },
   watchers: { name: 'etcd_debugging_mvcc_watcher_total' },
 };
-const wanted = Object.entries(series) as [FigureName, { readonly name: string; readonly labels?: string }][];
+const wanted = Object.entries(series) as [PlotMetricName, { readonly name: string; readonly labels?: string }][];
 
-export function figuresOf(metrics: string): Readonly<Record<FigureName, number>> {
-  const sums = Object.fromEntries(wanted.map(([figure]) => [figure, 0])) as Record<FigureName, number>;
+export function parsePlotMetrics(metrics: string): Readonly<Record<PlotMetricName, number>> {
+  const sums = Object.fromEntries(wanted.map(([figure]) => [figure, 0])) as Record<PlotMetricName, number>;
   const byName = new Map(wanted.map(([figure, { name, labels }]) => [name, { figure, labels: labels ?? '' }]));
-  for (const { name, labels, value } of metricSamples(metrics)) {
+  for (const { name, labels, value } of parseMetricSamples(metrics)) {
     const known = byName.get(name);
     if (known !== undefined && labels.includes(known.labels)) sums[known.figure] += value;
   }
   return sums;
 }
 
-export async function figures({ access, clock, signal }: Question<'figures'>): Promise<Answer<'figures'>> {
-  const members = await membersOf(access, { timeoutMs: listMs, signal });
+export async function handleMetrics({ access, clock, signal }: ConsoleRequest<'figures'>): Promise<ConsoleResponse<'figures'>> {
+  const members = await fetchMemberList(access, { timeoutMs: listMs, signal });
   return {
-    members: await eachOf(members, membersAtOnce, async (m): Promise<Figures> => {
-      const line = { id: hexOf(m.ID), name: m.name, at: clock.wall() };
-      for (const url of urlsOf(access, m)) {
+    members: await mapWithConcurrency(members, memberCallConcurrency, async (m): Promise<MemberMetricsSample> => {
+      const line = { id: idToHex(m.ID), name: m.name, at: clock.wall() };
+      for (const url of reachableMemberUrls(access, m)) {
         // The cluster view says which member is unreachable, and why.
         const metrics = await access.metrics([url]).catch(() => '');
-        if (isProxy(m) ? metrics !== '' : metrics.includes(`server_id="${hexOf(m.ID)}"`))
-          return { ...line, values: figuresOf(metrics), at: clock.wall() };
+        if (isGrpcProxyMember(m) ? metrics !== '' : metrics.includes(`server_id="${idToHex(m.ID)}"`))
+          return { ...line, values: parsePlotMetrics(metrics), at: clock.wall() };
       }
       return line;
     }),

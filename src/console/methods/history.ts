@@ -1,9 +1,9 @@
-import { keyHistory } from '../../client/key-history.ts';
-import { writtenAt } from '../../client/written.ts';
-import { callMs } from '../access.ts';
-import { bytesOf, hexOf, jsonBytes } from '../bytes.ts';
-import type { Answer, Version } from '../protocol.ts';
-import type { Question } from './question.ts';
+import { readKeyHistory } from '../../client/key-history.ts';
+import { fetchRevisionTimesAndUsers } from '../../client/written.ts';
+import { clusterCallTimeoutMs } from '../access.ts';
+import { parseJsonBytes, idToHex, toJsonBytes } from '../bytes.ts';
+import type { ConsoleResponse, KeyHistoryVersion } from '../protocol.ts';
+import type { ConsoleRequest } from './question.ts';
 
 /** Versions in an answer: the newest ones. */
 const versionsMax = 500;
@@ -14,23 +14,23 @@ const versionsMax = 500;
 const valueBytesMax = 64 * 1024;
 const allBytesMax = 4 * 1024 * 1024;
 
-export async function history({ access, ask, signal }: Question<'history'>): Promise<Answer<'history'>> {
-  const key = bytesOf(ask.key, 'the key');
-  const { changes, compacted, more } = await keyHistory(access.client, key, {
+export async function handleKeyHistory({ access, ask, signal }: ConsoleRequest<'history'>): Promise<ConsoleResponse<'history'>> {
+  const key = parseJsonBytes(ask.key, 'the key');
+  const { changes, compacted, more } = await readKeyHistory(access.client, key, {
     limit: versionsMax,
     valueBytesMax,
-    timeoutMs: callMs,
+    timeoutMs: clusterCallTimeoutMs,
     signal,
   });
   // Without their times, the changes are still useful.
-  const written = await writtenAt(
+  const written = await fetchRevisionTimesAndUsers(
     access.client,
     key,
     changes.map(({ kv }) => kv.modRevision),
-    { timeoutMs: callMs, signal },
+    { timeoutMs: clusterCallTimeoutMs, signal },
   ).catch(() => undefined);
   let bytes = 0;
-  const versions = changes.toReversed().map(({ kv, deleted, omitted }): Version => {
+  const versions = changes.toReversed().map(({ kv, deleted, omitted }): KeyHistoryVersion => {
     const { value } = kv;
     const told = omitted === undefined && value.length <= valueBytesMax && bytes + value.length <= allBytesMax;
     if (told) bytes += value.length;
@@ -39,10 +39,10 @@ export async function history({ access, ask, signal }: Question<'history'>): Pro
       type: deleted ? 'delete' : 'put',
       revision: kv.modRevision,
       version: kv.version,
-      lease: kv.lease === 0n ? '' : hexOf(kv.lease),
+      lease: kv.lease === 0n ? '' : idToHex(kv.lease),
       size: omitted ?? value.length,
       ...(known === undefined ? {} : { time: known.time?.getTime(), user: known.user }),
-      ...(told && !deleted ? { value: jsonBytes(value) } : {}),
+      ...(told && !deleted ? { value: toJsonBytes(value) } : {}),
     };
   });
   return { versions, compacted, more };

@@ -2,12 +2,12 @@
 import type { LeaseTimeToLiveResponse } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { compareBytes, equalBytes, latin1, utf8Text } from '../../base/bytes.ts';
-import { callMs, type ClusterAccess } from '../access.ts';
-import { BadQuestion, bytesOf, hexOf, idOf, jsonBytes } from '../bytes.ts';
-import type { Answer, LeaseLine, LockLine, Operation } from '../protocol.ts';
-import { eachOf, listOf, type Question } from './question.ts';
-import { withLeader } from './trouble.ts';
+import { compareBytes, equalBytes, bytesToLatin1, utf8Text } from '../../base/bytes.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
+import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
+import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
+import { mapWithConcurrency, requireArrayField, type ConsoleRequest } from './question.ts';
+import { failFastWithoutLeader } from './trouble.ts';
 
 const pageSize = 100;
 const atOnce = 16;
@@ -17,77 +17,77 @@ const keysMax = 20;
 const lockLeasesMax = 2_000;
 
 async function sortedLeases(access: ClusterAccess, signal: AbortSignal): Promise<bigint[]> {
-  const options = { timeoutMs: callMs, signal };
-  const ids = await withLeader(access, options, access.client.leases(options));
+  const options = { timeoutMs: clusterCallTimeoutMs, signal };
+  const ids = await failFastWithoutLeader(access, options, access.client.leases(options));
   return ids.sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }
 
-function ask(access: ClusterAccess, id: bigint, signal: AbortSignal): Promise<LeaseTimeToLiveResponse> {
-  return access.client.leaseTimeToLive(id, { keys: true, timeoutMs: callMs, signal });
+function fetchTimeToLive(access: ClusterAccess, id: bigint, signal: AbortSignal): Promise<LeaseTimeToLiveResponse> {
+  return access.client.leaseTimeToLive(id, { keys: true, timeoutMs: clusterCallTimeoutMs, signal });
 }
 
 /** Returns the first keys of a lease. Servers list them in any order. */
-const named = (keys: readonly Uint8Array[]): readonly Uint8Array[] => [...keys].sort(compareBytes).slice(0, keysMax);
+const firstLeaseKeys = (keys: readonly Uint8Array[]): readonly Uint8Array[] => [...keys].sort(compareBytes).slice(0, keysMax);
 
 /**
- * Ends a lease and its keys, if these are the keys that the visitor has seen. @throws BadQuestion
+ * Ends a lease and its keys, if these are the keys that the visitor has seen. @throws BadRequest
  */
-export async function revoke(access: ClusterAccess, question: Operation & { readonly what: 'revoke-lease' }): Promise<void> {
-  const id = idOf(question.lease, 'the lease');
-  const seen = listOf(question.keys, 'keys', keysMax).map((key) => bytesOf(key, 'a key'));
-  const { TTL, keys } = await access.client.leaseTimeToLive(id, { keys: true, timeoutMs: callMs });
+export async function revokeLeaseIfUnchanged(access: ClusterAccess, question: AdminOperation & { readonly what: 'revoke-lease' }): Promise<void> {
+  const id = parseHexIdField(question.lease, 'the lease');
+  const seen = requireArrayField(question.keys, 'keys', keysMax).map((key) => parseJsonBytes(key, 'a key'));
+  const { TTL, keys } = await access.client.leaseTimeToLive(id, { keys: true, timeoutMs: clusterCallTimeoutMs });
   const isSame =
-    TTL < 0 || (keys.length === question.keyCount && named(keys).every((key, i) => equalBytes(key, seen[i] ?? new Uint8Array())));
-  if (!isSame) throw new BadQuestion('this lease has other keys now: close this, look at them, and try again');
-  await access.client.revokeLease(id, { timeoutMs: callMs });
+    TTL < 0 || (keys.length === question.keyCount && firstLeaseKeys(keys).every((key, i) => equalBytes(key, seen[i] ?? new Uint8Array())));
+  if (!isSame) throw new BadRequest('this lease has other keys now: close this, look at them, and try again');
+  await access.client.revokeLease(id, { timeoutMs: clusterCallTimeoutMs });
 }
 
-export async function leases({ access, ask: { after }, signal }: Question<'leases'>): Promise<Answer<'leases'>> {
+export async function handleListLeases({ access, ask: { after }, signal }: ConsoleRequest<'leases'>): Promise<ConsoleResponse<'leases'>> {
   const all = await sortedLeases(access, signal);
-  const first = after === undefined ? 0 : all.findIndex((id) => id > idOf(after, 'the lease'));
+  const first = after === undefined ? 0 : all.findIndex((id) => id > parseHexIdField(after, 'the lease'));
   const page = first < 0 ? [] : all.slice(first, first + pageSize);
-  const lines = await eachOf(page, atOnce, async (id): Promise<LeaseLine> => {
-    const { TTL, grantedTTL, keys } = await ask(access, id, signal);
-    return { id: hexOf(id), ttl: TTL, granted: grantedTTL, keys: named(keys).map(jsonBytes), keyCount: keys.length };
+  const lines = await mapWithConcurrency(page, atOnce, async (id): Promise<LeaseSummary> => {
+    const { TTL, grantedTTL, keys } = await fetchTimeToLive(access, id, signal);
+    return { id: idToHex(id), ttl: TTL, granted: grantedTTL, keys: firstLeaseKeys(keys).map(toJsonBytes), keyCount: keys.length };
   });
   const last = page.at(-1);
   return {
     leases: lines,
     total: all.length,
-    ...(last !== undefined && last !== all.at(-1) ? { next: hexOf(last) } : {}),
+    ...(last !== undefined && last !== all.at(-1) ? { next: idToHex(last) } : {}),
   };
 }
 
 /**
  * The name of a lock or an election: its key without the final `/LEASE`. Undefined for other keys.
  */
-function lockOf(key: Uint8Array, lease: bigint): Uint8Array | undefined {
-  const end = `/${hexOf(lease)}`;
+function parseLockName(key: Uint8Array, lease: bigint): Uint8Array | undefined {
+  const end = `/${idToHex(lease)}`;
   return utf8Text(key.subarray(Math.max(0, key.length - end.length))) === end ? key.subarray(0, key.length - end.length) : undefined;
 }
 
-export async function locks({ access, signal }: Question<'locks'>): Promise<Answer<'locks'>> {
+export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'>): Promise<ConsoleResponse<'locks'>> {
   const all = await sortedLeases(access, signal);
   const looked = all.slice(0, lockLeasesMax);
   const byName = new Map<string, { name: Uint8Array; holders: { kv: KeyValue; ttl: number }[] }>();
-  await eachOf(looked, atOnce, async (id) => {
-    const { keys, TTL } = await ask(access, id, signal);
+  await mapWithConcurrency(looked, atOnce, async (id) => {
+    const { keys, TTL } = await fetchTimeToLive(access, id, signal);
     for (const key of keys) {
-      const name = lockOf(key, id);
+      const name = parseLockName(key, id);
       if (name === undefined) continue;
-      const [kv] = (await access.client.call(KV.range, { key }, { timeoutMs: callMs, signal })).kvs;
+      const [kv] = (await access.client.call(KV.range, { key }, { timeoutMs: clusterCallTimeoutMs, signal })).kvs;
       if (kv === undefined) continue;
-      const text = latin1(name);
+      const text = bytesToLatin1(name);
       const lock = byName.get(text) ?? { name, holders: [] };
       byName.set(text, lock);
       lock.holders.push({ kv, ttl: TTL });
     }
   });
-  const lines = [...byName.values()].map(({ name, holders }): LockLine => ({
-    name: jsonBytes(name),
+  const lines = [...byName.values()].map(({ name, holders }): LockSummary => ({
+    name: toJsonBytes(name),
     holders: holders
       .sort((a, b) => a.kv.createRevision - b.kv.createRevision)
-      .map(({ kv, ttl }) => ({ key: jsonBytes(kv.key), lease: hexOf(kv.lease), ttl, value: jsonBytes(kv.value) })),
+      .map(({ kv, ttl }) => ({ key: toJsonBytes(kv.key), lease: idToHex(kv.lease), ttl, value: toJsonBytes(kv.value) })),
   }));
   return { locks: lines.sort((a, b) => (String(a.name) < String(b.name) ? -1 : 1)), looked: looked.length, leases: all.length };
 }

@@ -6,13 +6,13 @@ import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/ge
 import { Cluster, KV, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
-import { callMs, type ClusterAccess } from '../access.ts';
-import { BadQuestion, hexOf, idOf } from '../bytes.ts';
-import type { Answer } from '../protocol.ts';
-import { startFlags } from '../start-flags.ts';
-import { membersOf, reach } from './cluster.ts';
-import { revoke } from './leases.ts';
-import { listOf, numberOf, type Question, textOf } from './question.ts';
+import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
+import { BadRequest, idToHex, parseHexIdField } from '../bytes.ts';
+import type { ConsoleResponse } from '../protocol.ts';
+import { formatNewMemberFlags } from '../start-flags.ts';
+import { fetchMemberList, connectToMember } from './cluster.ts';
+import { revokeLeaseIfUnchanged } from './leases.ts';
+import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './question.ts';
 
 /**
  * Longest wait for slow operations, ms: a defragmentation, or a compaction until the space is free.
@@ -20,36 +20,36 @@ import { listOf, numberOf, type Question, textOf } from './question.ts';
 const slowMs = 10 * 60_000;
 const urlsMax = 100;
 
-/** The member with this id, and a client of it. @throws BadQuestion, RpcError */
-export async function memberOf(access: ClusterAccess, text: unknown): Promise<{ readonly name: string; readonly client: Client }> {
-  const id = idOf(text, 'the member');
-  const member = (await membersOf(access, { timeoutMs: callMs })).find((m) => m.ID === id);
-  if (member === undefined) throw new BadQuestion(`there is no member ${hexOf(id)}`);
-  if (member.clientURLs.length === 0) throw new BadQuestion(`the member ${hexOf(id)} has not started yet`);
+/** The member with this id, and a client of it. @throws BadRequest, RpcError */
+export async function connectToMemberById(access: ClusterAccess, text: unknown): Promise<{ readonly name: string; readonly client: Client }> {
+  const id = parseHexIdField(text, 'the member');
+  const member = (await fetchMemberList(access, { timeoutMs: clusterCallTimeoutMs })).find((m) => m.ID === id);
+  if (member === undefined) throw new BadRequest(`there is no member ${idToHex(id)}`);
+  if (member.clientURLs.length === 0) throw new BadRequest(`the member ${idToHex(id)} has not started yet`);
   try {
-    return { name: member.name, client: (await reach(access, member, { timeoutMs: callMs })).client };
+    return { name: member.name, client: (await connectToMember(access, member, { timeoutMs: clusterCallTimeoutMs })).client };
   } catch (error) {
     // The member was only asked for its status: nothing was changed.
     throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
   }
 }
 
-export async function operate({ access, ask }: Question<'operate'>): Promise<Answer<'operate'>> {
+export async function handleAdminOperation({ access, ask }: ConsoleRequest<'operate'>): Promise<ConsoleResponse<'operate'>> {
   const { client } = access;
-  const soon = { timeoutMs: callMs };
+  const soon = { timeoutMs: clusterCallTimeoutMs };
   const slow = { timeoutMs: slowMs };
   switch (ask.what) {
     case 'move-leader': {
       const { leader } = await client.status(soon);
-      const from = await memberOf(access, hexOf(leader));
-      await from.client.call(Maintenance.moveLeader, { targetID: idOf(ask.member, 'the member') }, soon);
+      const from = await connectToMemberById(access, idToHex(leader));
+      await from.client.call(Maintenance.moveLeader, { targetID: parseHexIdField(ask.member, 'the member') }, soon);
       return { text: '' };
     }
     case 'defragment':
-      await (await memberOf(access, ask.member)).client.call(Maintenance.defragment, {}, slow);
+      await (await connectToMemberById(access, ask.member)).client.call(Maintenance.defragment, {}, slow);
       return { text: '' };
     case 'compact':
-      await client.call(KV.compact, { revision: numberOf(ask.revision, 'the revision'), physical: true }, slow);
+      await client.call(KV.compact, { revision: requireUintField(ask.revision, 'the revision'), physical: true }, slow);
       return { text: '' };
     case 'disarm': {
       const alarm = ask.alarm === 'corrupt' ? AlarmType.CORRUPT : AlarmType.NOSPACE;
@@ -59,21 +59,21 @@ export async function operate({ access, ask }: Question<'operate'>): Promise<Ans
       return { text: '' };
     }
     case 'add-member': {
-      const peerURLs = listOf(ask.peerUrls, 'peer URLs', urlsMax).map((url) => textOf(url, 'a peer URL'));
+      const peerURLs = requireArrayField(ask.peerUrls, 'peer URLs', urlsMax).map((url) => requireStringField(url, 'a peer URL'));
       const { member, members } = await client.call(Cluster.memberAdd, { peerURLs, isLearner: ask.learner }, soon);
-      const lines = members.map(({ ID, name, peerURLs: peerUrls }) => ({ id: hexOf(ID), name, peerUrls }));
-      return { text: startFlags({ id: hexOf(member?.ID ?? 0n), name: '', peerUrls: peerURLs }, lines) };
+      const lines = members.map(({ ID, name, peerURLs: peerUrls }) => ({ id: idToHex(ID), name, peerUrls }));
+      return { text: formatNewMemberFlags({ id: idToHex(member?.ID ?? 0n), name: '', peerUrls: peerURLs }, lines) };
     }
     case 'promote-member':
-      await client.call(Cluster.memberPromote, { ID: idOf(ask.member, 'the member') }, soon);
+      await client.call(Cluster.memberPromote, { ID: parseHexIdField(ask.member, 'the member') }, soon);
       return { text: '' };
     case 'remove-member':
-      await client.call(Cluster.memberRemove, { ID: idOf(ask.member, 'the member') }, soon);
+      await client.call(Cluster.memberRemove, { ID: parseHexIdField(ask.member, 'the member') }, soon);
       return { text: '' };
     case 'revoke-lease':
-      await revoke(access, ask);
+      await revokeLeaseIfUnchanged(access, ask);
       return { text: '' };
     default:
-      throw new BadQuestion('there is no such operation');
+      throw new BadRequest('there is no such operation');
   }
 }

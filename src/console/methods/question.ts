@@ -1,50 +1,50 @@
 /** The arguments of a console method, and checks for questions, which anybody may have written. */
 import type { Clock } from '../../base/clock.ts';
 import type { ClusterAccess } from '../access.ts';
-import type { BatchRuns } from '../batch-runs.ts';
-import { BadQuestion } from '../bytes.ts';
-import type { Answer, Ask, MethodName } from '../protocol.ts';
+import type { BatchRunScheduler } from '../batch-runs.ts';
+import { BadRequest } from '../bytes.ts';
+import type { ConsoleResponse, ConsoleParams, ConsoleMethodName } from '../protocol.ts';
 
-export interface Question<M extends MethodName = MethodName> {
+export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName> {
   readonly access: ClusterAccess;
-  readonly ask: Ask<M>;
+  readonly ask: ConsoleParams<M>;
   readonly clock: Clock;
   /** Aborted when the visitor has disconnected. */
   readonly signal: AbortSignal;
   /** The changes of many keys that are under way. */
-  readonly runs: BatchRuns;
+  readonly runs: BatchRunScheduler;
   /** The cluster that the page shows: its id, or a proof of its store; empty if it does not know it. */
   readonly cluster: string;
   /**
    * Finds out whether the console still reaches the cluster that the page shows.
-   * @throws OtherCluster, RpcError
+   * @throws ClusterMismatchError, RpcError
    */
   checkCluster(): Promise<void>;
   /** Sends a line of a stream; resolves when there is room for the next. */
-  send(line: Answer<M>): Promise<void>;
+  send(line: ConsoleResponse<M>): Promise<void>;
 }
 
-/** @throws BadQuestion */
-export function textOf(value: unknown, what: string): string {
-  if (typeof value !== 'string') throw new BadQuestion(`${what} is missing`);
+/** @throws BadRequest */
+export function requireStringField(value: unknown, what: string): string {
+  if (typeof value !== 'string') throw new BadRequest(`${what} is missing`);
   return value;
 }
 
-/** A whole number from 0 on. @throws BadQuestion */
-export function numberOf(value: unknown, what: string): number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new BadQuestion(`${what} is no whole number`);
+/** A whole number from 0 on. @throws BadRequest */
+export function requireUintField(value: unknown, what: string): number {
+  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new BadRequest(`${what} is no whole number`);
   return value as number;
 }
 
-/** @throws BadQuestion */
-export function listOf(value: unknown, what: string, max: number): readonly unknown[] {
-  if (!Array.isArray(value)) throw new BadQuestion(`${what} are missing`);
-  if (value.length > max) throw new BadQuestion(`too many ${what}: ${value.length}, the most is ${max}`);
+/** @throws BadRequest */
+export function requireArrayField(value: unknown, what: string, max: number): readonly unknown[] {
+  if (!Array.isArray(value)) throw new BadRequest(`${what} are missing`);
+  if (value.length > max) throw new BadRequest(`too many ${what}: ${value.length}, the most is ${max}`);
   return value;
 }
 
 /** Runs `work` on each item, `atOnce` of them at a time; the results keep the items' order. */
-export async function eachOf<T, R>(items: readonly T[], atOnce: number, work: (item: T) => Promise<R>): Promise<R[]> {
+export async function mapWithConcurrency<T, R>(items: readonly T[], atOnce: number, work: (item: T) => Promise<R>): Promise<R[]> {
   const results = new Array<R>(items.length);
   let next = 0;
   const runner = async (): Promise<void> => {

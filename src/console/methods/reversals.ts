@@ -4,54 +4,54 @@
  */
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { isDone, keyOf } from '../../client/guarded-writes.ts';
+import { isOpAlreadyApplied, requestOpKey } from '../../client/guarded-writes.ts';
 import { isLockKey } from '../../client/lock-key.ts';
-import { PairBatches } from '../../client/pair-batches.ts';
-import { type Conflict, neverTrue, type PairChange, unchangedSince } from '../../client/pair-change.ts';
-import { type Caller, Portions } from '../../client/portions.ts';
+import { TxnChangeBatcher } from '../../client/pair-batches.ts';
+import { type KeyConflict, alwaysFalseCompare, type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
+import { type RpcCaller, TxnSplitter } from '../../client/portions.ts';
 
 /** @param revision  the revision at which the changes were planned */
-export async function* reversals(
-  caller: Caller,
-  changes: AsyncIterable<PairChange | Conflict>,
+export async function* planBatchUndo(
+  caller: RpcCaller,
+  changes: AsyncIterable<PlannedChange | KeyConflict>,
   revision: number,
-): AsyncGenerator<PairChange, void> {
-  const batches = new PairBatches();
+): AsyncGenerator<PlannedChange, void> {
+  const batches = new TxnChangeBatcher();
   for await (const change of changes) {
     const full = change.sign === '!' ? undefined : batches.add(change);
-    if (full !== undefined) yield* reversed(caller, full, revision);
+    if (full !== undefined) yield* reverseChanges(caller, full, revision);
   }
-  yield* reversed(caller, batches.rest, revision);
+  yield* reverseChanges(caller, batches.rest, revision);
 }
 
 /** Whether a key was written once since the plan, or is gone. Somebody else may have written the same value later. */
-function isNext(was: KeyValue | undefined, is: KeyValue | undefined): boolean {
+function isNextVersion(was: KeyValue | undefined, is: KeyValue | undefined): boolean {
   if (is === undefined) return true;
   return is.version === (was?.version ?? 0) + 1 && is.createRevision === (was?.createRevision ?? is.modRevision);
 }
 
-async function* reversed(caller: Caller, changes: readonly PairChange[], revision: number): AsyncGenerator<PairChange, void> {
-  const keys = changes.flatMap(({ operations }) => operations.map(keyOf));
-  const before = await pairsAt(caller, keys, revision);
-  const now = await pairsAt(caller, keys, 0);
+async function* reverseChanges(caller: RpcCaller, changes: readonly PlannedChange[], revision: number): AsyncGenerator<PlannedChange, void> {
+  const keys = changes.flatMap(({ operations }) => operations.map(requestOpKey));
+  const before = await readKeyValuesAt(caller, keys, revision);
+  const now = await readKeyValuesAt(caller, keys, 0);
   let at = 0;
   for (const { key: name, operations } of changes) {
     const first = at;
     at += operations.length;
     const touched = operations.map((operation, i) => ({
       operation,
-      key: keyOf(operation),
+      key: requestOpKey(operation),
       was: before[first + i],
       is: now[first + i],
     }));
     if (touched.every(({ was, is }) => was?.modRevision === is?.modRevision)) continue;
-    const isOurs = touched.every(({ operation, was, is }) => isDone(operation, is) && isNext(was, is));
+    const isOurs = touched.every(({ operation, was, is }) => isOpAlreadyApplied(operation, is) && isNextVersion(was, is));
     const isLock = touched.some(({ was, is }) => was !== undefined && is === undefined && isLockKey(was));
     yield {
       sign: '~',
       key: name,
       // Keys that somebody else has changed, and those of locks, are not written, and are counted as lost.
-      compare: isOurs && !isLock ? touched.map(({ key, is }) => unchangedSince(key, is?.modRevision ?? 0)) : [neverTrue(name)],
+      compare: isOurs && !isLock ? touched.map(({ key, is }) => modRevisionGuard(key, is?.modRevision ?? 0)) : [alwaysFalseCompare(name)],
       operations: touched.map(({ key, was }) =>
         was === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value: was.value, lease: was.lease } },
       ),
@@ -60,9 +60,9 @@ async function* reversed(caller: Caller, changes: readonly PairChange[], revisio
   }
 }
 
-async function pairsAt(caller: Caller, keys: readonly Uint8Array[], revision: number): Promise<(KeyValue | undefined)[]> {
+async function readKeyValuesAt(caller: RpcCaller, keys: readonly Uint8Array[], revision: number): Promise<(KeyValue | undefined)[]> {
   const found: (KeyValue | undefined)[] = [];
-  await new Portions().each(keys, async (some) => {
+  await new TxnSplitter().each(keys, async (some) => {
     const { responses } = await caller.call(KV.txn, { success: some.map((key) => ({ requestRange: { key, revision } })) });
     for (const i of some.keys()) found.push(responses[i]?.responseRange?.kvs[0]);
   });

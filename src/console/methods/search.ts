@@ -1,22 +1,22 @@
 /** Searches keys, and on request values, and sends what it finds while it continues. */
-import { isOpenEnd, prefixEnd, utf8, utf8Text } from '../../base/bytes.ts';
+import { isUnboundedRangeEnd, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { disjoint, headOf, rangeOf, type WireRange } from '../bytes.ts';
-import { globPrefix, matchesGlob, parseGlob } from '../../base/glob.ts';
-import type { PairHead, SearchQuery } from '../protocol.ts';
-import { pagesOf } from '../reads.ts';
-import { listOf, type Question, textOf } from './question.ts';
+import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
+import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/glob.ts';
+import type { KeyMetadata, SearchQuery } from '../protocol.ts';
+import { readRangePages } from '../reads.ts';
+import { requireArrayField, type ConsoleRequest, requireStringField } from './question.ts';
 
 /** Finds of one search. Nobody reads more. */
-const foundMax = 1_000;
+const matchesMax = 1_000;
 /** Ranges of one search. A user's roles may name that many. */
 const rangesMax = 1_000;
 /** Characters of a value that are sent before and after a find. */
-const around = 40;
+const contextChars = 40;
 
-type Test = (kv: KeyValue) => { readonly excerpt?: string } | undefined;
+type Matcher = (kv: KeyValue) => { readonly excerpt?: string } | undefined;
 
-function testOf(query: SearchQuery): Test {
+function compileMatcher(query: SearchQuery): Matcher {
   const { ignoreCase, kind } = query;
   const fold = (text: string): string => (ignoreCase ? text.toLowerCase() : text);
   const wanted = fold(query.text);
@@ -38,45 +38,45 @@ function testOf(query: SearchQuery): Test {
     const value = utf8Text(kv.value);
     const at = fold(value).indexOf(wanted);
     if (at < 0) return undefined;
-    return { excerpt: value.slice(Math.max(0, at - around), at + wanted.length + around) };
+    return { excerpt: value.slice(Math.max(0, at - contextChars), at + wanted.length + contextChars) };
   };
 }
 
 /** The part of a range in which matching keys can be. */
-function narrowed(range: WireRange, prefix: string): WireRange {
+function narrowRange(range: WireRange, prefix: string): WireRange {
   if (prefix === '' || range.rangeEnd.length === 0) return range;
-  const key = utf8(prefix);
+  const key = utf8Bytes(prefix);
   const end = prefixEnd(key);
   return {
     key: Buffer.compare(key, range.key) > 0 ? key : range.key,
-    rangeEnd: isOpenEnd(range.rangeEnd) || (!isOpenEnd(end) && Buffer.compare(end, range.rangeEnd) < 0) ? end : range.rangeEnd,
+    rangeEnd: isUnboundedRangeEnd(range.rangeEnd) || (!isUnboundedRangeEnd(end) && Buffer.compare(end, range.rangeEnd) < 0) ? end : range.rangeEnd,
   };
 }
 
-export async function search({ access, ask, signal, clock, send }: Question<'search'>): Promise<undefined> {
-  const text = textOf(ask.text, 'the text to look for');
+export async function handleSearch({ access, ask, signal, clock, send }: ConsoleRequest<'search'>): Promise<undefined> {
+  const text = requireStringField(ask.text, 'the text to look for');
   const query: SearchQuery = { ...ask, text, kind: ask.kind === 'prefix' || ask.kind === 'glob' ? ask.kind : 'contains' };
   const { kind, values, ignoreCase } = query;
-  const prefix = values || ignoreCase || kind === 'contains' ? '' : kind === 'glob' ? globPrefix(text) : text;
-  const ranges = disjoint(listOf(ask.ranges, 'ranges', rangesMax).map(rangeOf))
-    .map((range) => narrowed(range, prefix))
+  const prefix = values || ignoreCase || kind === 'contains' ? '' : kind === 'glob' ? globLiteralPrefix(text) : text;
+  const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange))
+    .map((range) => narrowRange(range, prefix))
     // Servers refuse a range that ends before it begins.
     .filter(({ key, rangeEnd }) => rangeEnd.length === 0 || rangeEnd[0] === 0 || Buffer.compare(key, rangeEnd) < 0);
-  const test = testOf(query);
+  const test = compileMatcher(query);
   let scanned = 0;
   let before = 0;
   let shown = 0;
   for (const range of ranges) {
     let known = 0;
-    for await (const { kvs, total } of pagesOf(access, range, { keysOnly: !values, signal })) {
+    for await (const { kvs, total } of readRangePages(access, range, { keysOnly: !values, signal })) {
       known = total;
-      const found: (PairHead & { readonly excerpt?: string })[] = [];
+      const found: (KeyMetadata & { readonly excerpt?: string })[] = [];
       for (const kv of kvs) {
         scanned++;
         const match = test(kv);
         if (match === undefined) continue;
-        found.push({ ...headOf(kv), ...match });
-        if (shown + found.length >= foundMax) {
+        found.push({ ...toKeyMetadata(kv), ...match });
+        if (shown + found.length >= matchesMax) {
           await send({ found, scanned, total: before + total, end: 'full' });
           return undefined;
         }

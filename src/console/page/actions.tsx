@@ -2,24 +2,24 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
-import { below, sameBytes } from './bytes.ts';
-import { type Deletion, RemoveDialog, type RemoveProps } from './remove-dialog.tsx';
+import { jsonPrefixRange, jsonBytesEqual } from './bytes.ts';
+import { type UndoableDeletion, DeleteKeysDialog, type DeleteKeysDialogProps } from './remove-dialog.tsx';
 import { EditDialog } from './edit-dialog.tsx';
-import { TransferDialog, type TransferProps } from './transfer-dialog.tsx';
-import { isWithin } from './tree-node.ts';
+import { CopyMoveDialog, type CopyMoveDialogProps } from './transfer-dialog.tsx';
+import { isKeyInJsonRange } from './tree-node.ts';
 
-export type Action =
+export type KeyAction =
   | { readonly what: 'create'; readonly prefix: string }
-  | ({ readonly what: 'delete' } & Omit<RemoveProps, 'onClose'>)
-  | ({ readonly what: 'copy' | 'move' } & Omit<TransferProps, 'what' | 'onClose'>);
+  | ({ readonly what: 'delete' } & Omit<DeleteKeysDialogProps, 'onClose'>)
+  | ({ readonly what: 'copy' | 'move' } & Omit<CopyMoveDialogProps, 'what' | 'onClose'>);
 
-export interface Actions {
-  readonly start: (action: Action) => void;
+export interface KeyActions {
+  readonly start: (action: KeyAction) => void;
   /** The open dialog. */
   readonly dialog: JSX.Element;
 }
 
-export interface ActionsOptions {
+export interface KeyActionsOptions {
   /** The key that is shown. */
   readonly chosen: JsonBytes | undefined;
   /** Called with the key to show; undefined if the chosen one is gone. */
@@ -27,19 +27,19 @@ export interface ActionsOptions {
   /** Called after many keys were written or deleted. */
   readonly onDone: () => void;
   /** Called with a deletion that can be undone. */
-  readonly onDeleted: (deletion: Deletion) => void;
+  readonly onDeleted: (deletion: UndoableDeletion) => void;
 }
 
-export function useActions({ chosen, onChoose, onDone, onDeleted }: ActionsOptions): Actions {
-  const [action, start] = useState<Action>();
+export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyActionsOptions): KeyActions {
+  const [action, start] = useState<KeyAction>();
   const close = (): void => start(undefined);
-  const removed = (done: Deletion | undefined): void => {
+  const removed = (done: UndoableDeletion | undefined): void => {
     close();
     if (done === undefined) return;
     onDeleted(done);
     onDone();
-    const isGone = ({ start: from, end, single }: Deletion['ranges'][number]): boolean =>
-      chosen !== undefined && (single === true ? sameBytes(from, chosen) : isWithin(chosen, { start: from, end }));
+    const isGone = ({ start: from, end, single }: UndoableDeletion['ranges'][number]): boolean =>
+      chosen !== undefined && (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
     if (done.ranges.some(isGone)) onChoose(undefined);
   };
   return {
@@ -56,16 +56,16 @@ export function useActions({ chosen, onChoose, onDone, onDeleted }: ActionsOptio
             }}
           />
         )}
-        {action?.what === 'delete' && <RemoveDialog {...action} onClose={removed} />}
+        {action?.what === 'delete' && <DeleteKeysDialog {...action} onClose={removed} />}
         {(action?.what === 'copy' || action?.what === 'move') && (
-          <TransferDialog
+          <CopyMoveDialog
             {...action}
             onClose={(to) => {
               close();
               if (to === undefined) return;
               onDone();
               if (action.one) onChoose(to);
-              else if (action.what === 'move' && chosen !== undefined && isWithin(chosen, below(action.from))) onChoose(undefined);
+              else if (action.what === 'move' && chosen !== undefined && isKeyInJsonRange(chosen, jsonPrefixRange(action.from))) onChoose(undefined);
             }}
           />
         )}
@@ -75,7 +75,7 @@ export function useActions({ chosen, onChoose, onDone, onDeleted }: ActionsOptio
 }
 
 /** Returns the folder of a key, as the beginning of a new name. */
-export function folderOf(key: JsonBytes | undefined, separator: string): string {
+export function parentKeyPrefix(key: JsonBytes | undefined, separator: string): string {
   const at = typeof key === 'string' ? key.lastIndexOf(separator) : -1;
   return typeof key === 'string' && at >= 0 ? key.slice(0, at + separator.length) : '';
 }

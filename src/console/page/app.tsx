@@ -1,21 +1,21 @@
 /** The whole page: the session, the open view, and the feed that all views share. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { JsonBytes, Me } from '../protocol.ts';
-import { ChangeLog } from './change-log.ts';
+import type { JsonBytes, CurrentUserInfo } from '../protocol.ts';
+import { RecentChangeLog } from './change-log.ts';
 import { ClusterView } from './cluster-view.tsx';
-import { Feed, type FeedTrouble } from './feed.ts';
+import { ChangeFeedClient, type ChangeFeedProblem } from './feed.ts';
 import { KeysView } from './keys-view.tsx';
 import { LeasesView } from './leases-view.tsx';
-import { LiveView } from './live-view.tsx';
-import { Login, LoginForm } from './login.tsx';
+import { LiveChangesView } from './live-view.tsx';
+import { LoginPage, LoginForm } from './login.tsx';
 import { Dialog, Notice, useShortcuts } from './parts.tsx';
-import { usePlace, type View, views } from './place.ts';
-import { answered, ask, forgetEarly, logout, onDenied, Refused, takeToken } from './server.ts';
-import { isOtherCluster, noteCluster, noteVisitor, onSessionEnd, shareToken, tokenEvent } from './session.ts';
-import { forgetRevisions } from './seen-times.ts';
+import { usePageRoute, type ViewName, viewNames } from './place.ts';
+import { prefetchedResponse, callConsoleApi, clearPrefetchedRequests, logout, onPermissionsChange, ConsoleRequestError, consumeTokenFromUrl } from './server.ts';
+import { differsFromCurrentCluster, setCurrentClusterId, setCurrentUser, onSessionExpired, shareTokenWithTabs, tokenChangedEvent } from './session.ts';
+import { clearRevisionTimes } from './seen-times.ts';
 import { t } from './texts.ts';
-import { switchTheme } from './theme.ts';
+import { toggleTheme } from './theme.ts';
 import { useUndoBars } from './undo-bar.tsx';
 import { UsersView } from './users-view.tsx';
 
@@ -23,32 +23,32 @@ import { UsersView } from './users-view.tsx';
  * The visitor's rights are checked again after this time, ms, while they are unknown or allow
  * nothing.
  */
-const rightsMs = 5_000;
+const permissionsRetryMs = 5_000;
 /** The rights of a user who has some are checked again after this time, ms. */
-const knownRightsMs = 30_000;
+const permissionsRefreshMs = 30_000;
 /** While a dialog keeps the page at its former cluster, the page looks again after this time, ms. */
 const heldMs = 1_000;
 
 export function App(): JSX.Element {
-  const [me, setMe] = useState(() => answered('me', {}));
-  const [problem, setProblem] = useState<Refused>();
+  const [me, setMe] = useState(() => prefetchedResponse('me', {}));
+  const [problem, setProblem] = useState<ConsoleRequestError>();
   /** Counts the clusters that the page has shown. */
   const [round, setRound] = useState(0);
   const held = useRef<ReturnType<typeof setTimeout>>(undefined);
   const load = (): void => {
-    ask('me', {}).then(
+    callConsoleApi('me', {}).then(
       (found) => {
         setProblem(undefined);
         clearTimeout(held.current);
-        if (isOtherCluster(found.clusterId) && document.querySelector('dialog[open]') !== null) {
+        if (differsFromCurrentCluster(found.clusterId) && document.querySelector('dialog[open]') !== null) {
           // Somebody may be writing there. The server refuses to write it to this cluster.
           held.current = setTimeout(load, heldMs);
           return;
         }
-        noteVisitor(found.user);
-        if (noteCluster(found.clusterId)) {
+        setCurrentUser(found.user);
+        if (setCurrentClusterId(found.clusterId)) {
           // Nothing that is on the page belongs to this cluster.
-          forgetRevisions();
+          clearRevisionTimes();
           setRound((n) => n + 1);
         }
         // A new object would restart all views. If a login is needed, the page asks for it in a
@@ -57,7 +57,7 @@ export function App(): JSX.Element {
           before !== undefined && (found.needsLogin || JSON.stringify(before) === JSON.stringify(found)) ? before : found,
         );
       },
-      (error: Refused) => {
+      (error: ConsoleRequestError) => {
         // Other failures keep the page, in which somebody may be writing.
         if (error.sessionEnded) setMe(undefined);
         setProblem(error);
@@ -71,20 +71,20 @@ export function App(): JSX.Element {
   useNewToken(() => {
     if (problem === undefined && me?.needsLogin !== true) return;
     // What was asked without the token was refused.
-    forgetEarly();
+    clearPrefetchedRequests();
     load();
   });
   useEffect(() => {
-    shareToken();
+    shareTokenWithTabs();
     if (me === undefined) load();
     else {
-      noteVisitor(me.user);
-      noteCluster(me.clusterId);
+      setCurrentUser(me.user);
+      setCurrentClusterId(me.clusterId);
     }
     // Pasting a new address of the console into the same tab does not reload the page.
-    addEventListener('hashchange', () => void takeToken());
+    addEventListener('hashchange', () => void consumeTokenFromUrl());
   }, []);
-  if (me?.needsLogin === true || problem?.reason === 'login') return <Login onDone={load} />;
+  if (me?.needsLogin === true || problem?.reason === 'login') return <LoginPage onDone={load} />;
   if (problem !== undefined && me === undefined)
     return (
       <main class="centre">
@@ -110,13 +110,13 @@ function useNewToken(onToken: () => void): void {
   latest.current = onToken;
   useEffect(() => {
     const tell = (): void => latest.current();
-    addEventListener(tokenEvent, tell);
-    return () => removeEventListener(tokenEvent, tell);
+    addEventListener(tokenChangedEvent, tell);
+    return () => removeEventListener(tokenChangedEvent, tell);
   }, []);
 }
 
 interface ViewsProps {
-  readonly me: Me;
+  readonly me: CurrentUserInfo;
   /** The page showed another cluster before. */
   readonly isOther: boolean;
   /** Called when the visitor's rights may have changed. */
@@ -125,38 +125,38 @@ interface ViewsProps {
 }
 
 function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
-  const [{ view, key }, go] = usePlace();
-  const [trouble, setTrouble] = useState<FeedTrouble>();
+  const [{ view, key }, go] = usePageRoute();
+  const [trouble, setTrouble] = useState<ChangeFeedProblem>();
   const [replaced, setReplaced] = useState(false);
   const ended = useSessionEnd(onRights);
-  const [failure, setFailure] = useUnawaitedFailure(isOther ? new Error(t.otherCluster) : undefined);
+  const [failure, setFailure] = useUnhandledError(isOther ? new Error(t.otherCluster) : undefined);
   const [help, setHelp] = useState(false);
-  const feed = useMemo(() => new Feed(me.roots), [JSON.stringify(me.roots)]);
+  const feed = useMemo(() => new ChangeFeedClient(me.roots), [JSON.stringify(me.roots)]);
   const undo = useUndoBars(feed);
-  const log = useMemo(() => new ChangeLog(feed), [feed]);
+  const log = useMemo(() => new RecentChangeLog(feed), [feed]);
   useEffect(() => {
-    feed.onTrouble = (now) => setTrouble((before) => (sameTrouble(before, now) ? before : now));
+    feed.onTrouble = (now) => setTrouble((before) => (sameProblem(before, now) ? before : now));
     feed.onReplaced = () => setReplaced(true);
     feed.onCluster = (id) => {
-      if (isOtherCluster(id)) onRights();
+      if (differsFromCurrentCluster(id)) onRights();
     };
     feed.open();
     return () => feed.close();
   }, [feed]);
   useEffect(() => {
-    onDenied(onRights);
-    forgetEarly();
+    onPermissionsChange(onRights);
+    clearPrefetchedRequests();
   }, []);
   useEffect(() => {
     const isKnown = me.roots.length > 0 && me.unsure !== true;
     if (isKnown && me.admin) return undefined;
     // An administrator may grant a role meanwhile, or the cluster may elect a leader.
-    const timer = setInterval(onRights, isKnown ? knownRightsMs : rightsMs);
+    const timer = setInterval(onRights, isKnown ? permissionsRefreshMs : permissionsRetryMs);
     return () => clearInterval(timer);
   }, [me]);
   useShortcuts((event) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
-    const wanted = views[Number(event.key) - 1];
+    const wanted = viewNames[Number(event.key) - 1];
     if (event.key === '?') setHelp(true);
     else if (wanted !== undefined) go({ view: wanted, key: undefined });
   });
@@ -168,15 +168,15 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
         <strong class="brand">{me.program}</strong>
         <ViewLinks current={view} onOpen={(one) => go({ view: one, key: undefined })} />
         <span class="space" />
-        <Visitor me={me} undoing={undo.begun} onLeave={onLeave} />
-        <button type="button" class="plain" aria-label={t.theme} title={t.theme} onClick={switchTheme}>
+        <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} />
+        <button type="button" class="plain" aria-label={t.theme} title={t.theme} onClick={toggleTheme}>
           ◐
         </button>
       </header>
       {/* As one child, banners that come and go do not replace the view, in which somebody may be writing. */}
       <>
         {ended ?? (
-          <TroubleNotice trouble={trouble} onCluster={view === 'cluster' ? undefined : () => go({ view: 'cluster', key: undefined })} />
+          <ClusterProblemNotice trouble={trouble} onCluster={view === 'cluster' ? undefined : () => go({ view: 'cluster', key: undefined })} />
         )}
         {replaced && (
           <div class="banner">
@@ -208,7 +208,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
         {/* A chosen key is a heading itself. */}
         {!(view === 'keys' && key !== undefined) && <h1 class="unseen">{t.views[view]}</h1>}
         {view === 'keys' && <KeysView me={me} feed={feed} chosen={key} onChoose={choose} onDeleted={undo.add} />}
-        {view === 'live' && <LiveView feed={feed} log={log} onChoose={choose} />}
+        {view === 'live' && <LiveChangesView feed={feed} log={log} onChoose={choose} />}
         {view === 'leases' && <LeasesView me={me} onChoose={choose} />}
         {view === 'cluster' && <ClusterView me={me} />}
         {view === 'users' && <UsersView me={me} />}
@@ -219,14 +219,14 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   );
 }
 
-const sameTrouble = (a: FeedTrouble | undefined, b: FeedTrouble | undefined): boolean => a?.kind === b?.kind && a?.detail === b?.detail;
+const sameProblem = (a: ChangeFeedProblem | undefined, b: ChangeFeedProblem | undefined): boolean => a?.kind === b?.kind && a?.detail === b?.detail;
 
 /** Shows a problem that affects all views. */
-function TroubleNotice({
+function ClusterProblemNotice({
   trouble,
   onCluster,
 }: {
-  trouble: FeedTrouble | undefined;
+  trouble: ChangeFeedProblem | undefined;
   onCluster: (() => void) | undefined;
 }): JSX.Element | null {
   if (trouble === undefined) return null;
@@ -250,17 +250,17 @@ function TroubleNotice({
  * including text that somebody is writing; questions wait.
  */
 function useSessionEnd(onDone: () => void): JSX.Element | undefined {
-  const [ended, setEnded] = useState<Refused>();
+  const [ended, setEnded] = useState<ConsoleRequestError>();
   const [asking, setAsking] = useState(true);
   const waiting = useRef<(() => void)[]>([]);
   useEffect(() => {
-    onSessionEnd((refused, isChange) => {
+    onSessionExpired((refused, isChange) => {
       setEnded(refused);
       // Behind another dialog, the button that opens the login again cannot be reached.
       if (isChange) setAsking(true);
       return new Promise((resolve) => waiting.current.push(resolve));
     });
-    return () => onSessionEnd(undefined);
+    return () => onSessionExpired(undefined);
   }, []);
   const goOn = (): void => {
     setEnded(undefined);
@@ -292,12 +292,12 @@ function useSessionEnd(onDone: () => void): JSX.Element | undefined {
  * Returns failures that no view handles, such as that of a download. They are shown above all
  * views.
  */
-function useUnawaitedFailure(first: Error | undefined): readonly [Error | undefined, (failure: Error | undefined) => void] {
+function useUnhandledError(first: Error | undefined): readonly [Error | undefined, (failure: Error | undefined) => void] {
   const [failure, setFailure] = useState(first);
   useEffect(() => {
     const show = (event: PromiseRejectionEvent): void => {
       // Errors of the page itself appear in the browser's console.
-      if (!(event.reason instanceof Refused)) return;
+      if (!(event.reason instanceof ConsoleRequestError)) return;
       event.preventDefault();
       setFailure(event.reason);
     };
@@ -323,10 +323,10 @@ function SkipLink(): JSX.Element {
   );
 }
 
-function ViewLinks({ current, onOpen }: { current: View; onOpen: (view: View) => void }): JSX.Element {
+function ViewLinks({ current, onOpen }: { current: ViewName; onOpen: (view: ViewName) => void }): JSX.Element {
   return (
     <nav>
-      {views.map((one) => (
+      {viewNames.map((one) => (
         <a
           key={one}
           href={`#${one}`}
@@ -344,15 +344,15 @@ function ViewLinks({ current, onOpen }: { current: View; onOpen: (view: View) =>
   );
 }
 
-interface VisitorProps {
-  readonly me: Me;
+interface SessionInfoProps {
+  readonly me: CurrentUserInfo;
   /** A logout would stop an undo halfway. */
   readonly undoing: boolean;
   readonly onLeave: () => void;
 }
 
 /** Shows the cluster, the user, and whether the console is read-only. */
-function Visitor({ me, undoing, onLeave }: VisitorProps): JSX.Element {
+function SessionInfo({ me, undoing, onLeave }: SessionInfoProps): JSX.Element {
   return (
     <>
       <span class="where quiet">

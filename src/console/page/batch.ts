@@ -1,9 +1,9 @@
 /** Runs a planned change of many keys on the server, and follows its progress. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Ask, BatchLine, Interrupted, RunningBatch } from '../protocol.ts';
-import type { Feed } from './feed.ts';
-import { useUnload } from './place.ts';
-import { ask, lines, Refused } from './server.ts';
+import type { ConsoleParams, BatchProgressMessage, InterruptedBatch, RunningBatch } from '../protocol.ts';
+import type { ChangeFeedClient } from './feed.ts';
+import { useUnloadWarning } from './place.ts';
+import { callConsoleApi, streamConsoleApi, ConsoleRequestError } from './server.ts';
 import { t } from './texts.ts';
 
 /**
@@ -14,10 +14,10 @@ const lostMs = 3_000;
 /** A change of another page that ends sooner is not shown, ms: nobody could read it, or stop it. */
 const briefMs = 1_000;
 /** The changes that this page follows, or has just followed. */
-const followed = new Set<string>();
+const trackedBatches = new Set<string>();
 
 /** Returns the changes of many keys that are under way, and that no part of this page follows. */
-export function useUnfollowed(feed: Feed): readonly RunningBatch[] {
+export function useUntrackedBatches(feed: ChangeFeedClient): readonly RunningBatch[] {
   const [running, setRunning] = useState<readonly RunningBatch[]>([]);
   useEffect(() => {
     let last: readonly RunningBatch[] = [];
@@ -25,7 +25,7 @@ export function useUnfollowed(feed: Feed): readonly RunningBatch[] {
     const show = (): void =>
       setRunning((before) => {
         const brief = performance.now() - briefMs;
-        const now = last.filter(({ id }) => !followed.has(id) && (since.get(id) ?? Infinity) <= brief);
+        const now = last.filter(({ id }) => !trackedBatches.has(id) && (since.get(id) ?? Infinity) <= brief);
         return now.length === before.length && now.every((one, i) => one === before[i]) ? before : now;
       });
     const timer = setInterval(show, briefMs / 2);
@@ -43,33 +43,33 @@ export function useUnfollowed(feed: Feed): readonly RunningBatch[] {
 }
 
 /** The changes that a dialog or a bar of this page shows, whether they run or not. */
-const shown = new Set<string>();
+const shownBatches = new Set<string>();
 /** The event that is sent to the window when a change is not shown any more. */
-const leftEvent = 'console-change-left';
+const batchHiddenEvent = 'console-change-left';
 /** The name under which this tab keeps the ids of its last deletions, so that it finds them when it is loaded again. */
-const deletionsName = 'deletions';
+const deletionsStorageKey = 'deletions';
 const deletionsMax = 3;
 /** Pause before the server is asked again after a failure, ms. */
-const againMs = 5_000;
+const retryMs = 5_000;
 
-const ownDeletions = (): readonly string[] => sessionStorage.getItem(deletionsName)?.split(' ') ?? [];
+const ownDeletions = (): readonly string[] => sessionStorage.getItem(deletionsStorageKey)?.split(' ') ?? [];
 
 /** Notes a deletion that begins, so that this tab can undo it even when it is loaded again. */
-export function noteDeletion(id: string): void {
+export function rememberDeletionForUndo(id: string): void {
   const others = ownDeletions().filter((one) => one !== id);
-  sessionStorage.setItem(deletionsName, [...others, id].slice(-deletionsMax).join(' '));
+  sessionStorage.setItem(deletionsStorageKey, [...others, id].slice(-deletionsMax).join(' '));
 }
 
 /** The dialog of a change has closed: if it is interrupted, it gets a bar. */
-export function leaveChange(id: string): void {
-  if (shown.delete(id)) dispatchEvent(new Event(leftEvent));
+export function markBatchDialogClosed(id: string): void {
+  if (shownBatches.delete(id)) dispatchEvent(new Event(batchHiddenEvent));
 }
 
 /**
  * Calls `onChanges` with the interrupted changes of this user that no part of this page shows, and
  * with the deletions that this tab could undo before it was loaded again.
  */
-export function useInterrupted(feed: Feed, onChanges: (changes: readonly Interrupted[]) => void): void {
+export function useInterruptedBatches(feed: ChangeFeedClient, onChanges: (changes: readonly InterruptedBatch[]) => void): void {
   const latest = useRef(onChanges);
   latest.current = onChanges;
   useEffect(() => {
@@ -78,10 +78,10 @@ export function useInterrupted(feed: Feed, onChanges: (changes: readonly Interru
     let timer: ReturnType<typeof setTimeout> | undefined;
     const look = (): void => {
       clearTimeout(timer);
-      ask('interrupted', { own: ownDeletions() }, gone.signal).then(
-        ({ changes }) => latest.current(changes.filter(({ id }) => !shown.has(id))),
+      callConsoleApi('interrupted', { own: ownDeletions() }, gone.signal).then(
+        ({ changes }) => latest.current(changes.filter(({ id }) => !shownBatches.has(id))),
         () => {
-          if (!gone.signal.aborted) timer = setTimeout(look, againMs);
+          if (!gone.signal.aborted) timer = setTimeout(look, retryMs);
         },
       );
     };
@@ -91,38 +91,38 @@ export function useInterrupted(feed: Feed, onChanges: (changes: readonly Interru
       told = interrupted.join();
       look();
     });
-    addEventListener(leftEvent, look);
+    addEventListener(batchHiddenEvent, look);
     return () => {
       gone.abort();
       clearTimeout(timer);
       stop();
-      removeEventListener(leftEvent, look);
+      removeEventListener(batchHiddenEvent, look);
     };
   }, [feed]);
 }
 
 /** Says what a change is waiting for, before it has any progress. */
-export const progressText = (state: BatchLine | undefined, progress: string): string => (state?.waits === true ? t.batch.waits : progress);
+export const formatBatchProgress = (state: BatchProgressMessage | undefined, progress: string): string => (state?.waits === true ? t.batch.waits : progress);
 
 const newId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
-export interface Running {
+export interface BatchRunner {
   /** Names the change on the server. */
   readonly id: string;
   /** The progress, with all keys that were skipped; undefined before the change begins. */
-  readonly state: BatchLine | undefined;
+  readonly state: BatchProgressMessage | undefined;
   readonly error: string;
   readonly busy: boolean;
   /** Whether keys may have been changed, even if no answer has arrived. */
   readonly begun: boolean;
   /** Resolves to the last state, or to undefined after an error or a stop. */
-  readonly run: (change: Ask<'carryOut'>) => Promise<BatchLine | undefined>;
+  readonly run: (change: ConsoleParams<'carryOut'>) => Promise<BatchProgressMessage | undefined>;
   /** Stops a change halfway. A few more keys than `state` says may be changed. */
   readonly stop: () => void;
 }
 
-export function useBatch(): Running {
-  const [state, setState] = useState<BatchLine>();
+export function useBatchRunner(): BatchRunner {
+  const [state, setState] = useState<BatchProgressMessage>();
   const [error, setError] = useState('');
   const [busy, setBusy] = useState(false);
   const [begun, setBegun] = useState(false);
@@ -134,26 +134,26 @@ export function useBatch(): Running {
     if (!running.current) return;
     stopper.current.abort();
     // A connection may have died without a word: then the server does not learn that it was closed.
-    ask('stop', { id }).catch(() => undefined);
+    callConsoleApi('stop', { id }).catch(() => undefined);
   };
   // Stop when the dialog closes: nobody would see the progress, and an undo would run at the same
   // time.
   useEffect(() => stop, []);
-  useUnload(() => busy);
-  const run = async (change: Ask<'carryOut'>): Promise<BatchLine | undefined> => {
+  useUnloadWarning(() => busy);
+  const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchProgressMessage | undefined> => {
     const { signal } = (stopper.current = new AbortController());
     // A change that waits for a login stops at once, too.
     const stopped = new Promise<never>((_, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)));
     clearTimeout(release.current);
-    followed.add(id);
-    shown.add(id);
+    trackedBatches.add(id);
+    shownBatches.add(id);
     running.current = true;
     setBusy(true);
     setBegun(true);
     setError('');
     if (change.back === true) setState(undefined);
-    let last: BatchLine | undefined;
-    const note = (line: BatchLine): void => {
+    let last: BatchProgressMessage | undefined;
+    const note = (line: BatchProgressMessage): void => {
       if (signal.aborted) return;
       if (line.waits === true) {
         setState(line);
@@ -164,18 +164,18 @@ export function useBatch(): Running {
       setState(last);
     };
     try {
-      await Promise.race([lines('carryOut', { ...change, id }, signal, note), stopped]);
+      await Promise.race([streamConsoleApi('carryOut', { ...change, id }, signal, note), stopped]);
       return last;
     } catch (problem) {
       if (signal.aborted) return undefined;
       const { message } = problem as Error;
       setError(message);
       // The server says first what it has changed.
-      const isRefused = problem instanceof Refused && (problem.reason !== undefined || message.includes('compacted'));
+      const isRefused = problem instanceof ConsoleRequestError && (problem.reason !== undefined || message.includes('compacted'));
       if (last === undefined && isRefused) setBegun(begun);
       return undefined;
     } finally {
-      release.current = setTimeout(() => followed.delete(id), lostMs);
+      release.current = setTimeout(() => trackedBatches.delete(id), lostMs);
       running.current = false;
       setBusy(false);
     }

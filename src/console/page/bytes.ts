@@ -1,15 +1,15 @@
 /** Compares, converts and shows keys and values in the page. */
-import type { JsonBytes, JsonRange } from '../protocol.ts';
+import type { JsonBytes, JsonKeyRange } from '../protocol.ts';
 
 const encoder = new TextEncoder();
 
-export function toBytes(value: JsonBytes): Uint8Array {
+export function decodeJsonBytes(value: JsonBytes): Uint8Array {
   if (typeof value === 'string') return encoder.encode(value);
   const text = atob(value.base64);
   return Uint8Array.from(text, (c) => c.charCodeAt(0));
 }
 
-export function fromBytes(bytes: Uint8Array): JsonBytes {
+export function encodeJsonBytes(bytes: Uint8Array): JsonBytes {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -18,60 +18,60 @@ export function fromBytes(bytes: Uint8Array): JsonBytes {
 }
 
 /** Arguments that one call accepts. */
-const piece = 32_768;
+const callArgsMax = 32_768;
 
 export function toBase64(bytes: Uint8Array): string {
   let text = '';
-  for (let at = 0; at < bytes.length; at += piece) text += String.fromCharCode(...bytes.subarray(at, at + piece));
+  for (let at = 0; at < bytes.length; at += callArgsMax) text += String.fromCharCode(...bytes.subarray(at, at + callArgsMax));
   return btoa(text);
 }
 
-export const sameBytes = (a: JsonBytes, b: JsonBytes): boolean => idOf(a) === idOf(b);
+export const jsonBytesEqual = (a: JsonBytes, b: JsonBytes): boolean => jsonBytesMapKey(a) === jsonBytesMapKey(b);
 
 /** Returns a text that is unique to these bytes, for maps and comparisons. */
-export function idOf(value: JsonBytes): string {
+export function jsonBytesMapKey(value: JsonBytes): string {
   return typeof value === 'string' ? `t${value}` : `b${value.base64}`;
 }
 
 /** Compares in byte order, as keys are sorted. */
-export function compare(a: JsonBytes, b: JsonBytes): number {
-  const [x, y] = [toBytes(a), toBytes(b)];
+export function compareJsonBytes(a: JsonBytes, b: JsonBytes): number {
+  const [x, y] = [decodeJsonBytes(a), decodeJsonBytes(b)];
   const length = Math.min(x.length, y.length);
   for (let i = 0; i < length; i++) if (x[i] !== y[i]) return (x[i] ?? 0) - (y[i] ?? 0);
   return x.length - y.length;
 }
 
 /** The range of all keys with this prefix. */
-export function below(prefix: JsonBytes): JsonRange {
-  const bytes = toBytes(prefix);
+export function jsonPrefixRange(prefix: JsonBytes): JsonKeyRange {
+  const bytes = decodeJsonBytes(prefix);
   for (let i = bytes.length - 1; i >= 0; i--) {
     const byte = bytes[i] ?? 0;
     if (byte === 0xff) continue;
     const end = bytes.slice(0, i + 1);
     end[i] = byte + 1;
-    return { start: prefix, end: fromBytes(end) };
+    return { start: prefix, end: encodeJsonBytes(end) };
   }
   return { start: prefix };
 }
 
 /** Returns a key without the prefix of its folder. */
-export function behindPrefix(key: JsonBytes, prefix: JsonBytes): JsonBytes {
+export function stripKeyPrefix(key: JsonBytes, prefix: JsonBytes): JsonBytes {
   if (typeof key === 'string' && typeof prefix === 'string') return key.slice(prefix.length);
-  return fromBytes(toBytes(key).slice(toBytes(prefix).length));
+  return encodeJsonBytes(decodeJsonBytes(key).slice(decodeJsonBytes(prefix).length));
 }
 
 /**
  * Returns the folder that contains a key and lies directly below `prefix`: the key up to the next
  * separator. Undefined if there is none.
  */
-export function folderIn(key: JsonBytes, prefix: JsonBytes, separator: string): JsonBytes | undefined {
+export function childKeyPrefix(key: JsonBytes, prefix: JsonBytes, separator: string): JsonBytes | undefined {
   if (typeof key === 'string' && typeof prefix === 'string') {
     const at = key.indexOf(separator, prefix.length);
     return at < 0 ? undefined : key.slice(0, at + separator.length);
   }
-  const [bytes, sign] = [toBytes(key), toBytes(separator)];
-  for (let end = toBytes(prefix).length + sign.length; end <= bytes.length; end++)
-    if (sign.every((byte, i) => byte === bytes[end - sign.length + i])) return fromBytes(bytes.slice(0, end));
+  const [bytes, sign] = [decodeJsonBytes(key), decodeJsonBytes(separator)];
+  for (let end = decodeJsonBytes(prefix).length + sign.length; end <= bytes.length; end++)
+    if (sign.every((byte, i) => byte === bytes[end - sign.length + i])) return encodeJsonBytes(bytes.slice(0, end));
   return undefined;
 }
 
@@ -79,17 +79,17 @@ export function folderIn(key: JsonBytes, prefix: JsonBytes, separator: string): 
  * A part of a text as it is shown: the text itself, or an escape for characters that are invisible
  * or misleading.
  */
-export interface Shown {
+export interface DisplaySegment {
   readonly text: string;
   readonly escape: boolean;
 }
 
 /** Control characters, and characters that hide, join or reverse others. */
-const unseen = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
+const invisibleChars = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
 /** Like `unseen`, without line ends and tabs. */
-const unseenInLines =
+const invisibleInLines =
   /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]+/g;
-const unseenInBytes = /[^\u0020-\u007e]+/g;
+const invisibleInBytes = /[^\u0020-\u007e]+/g;
 
 /**
  * In the words of these scripts, the joiners U+200C and U+200D are ordinary letters. Between Latin
@@ -138,7 +138,7 @@ function isJoiner(text: string, at: number, found: string): boolean {
   return (letter.test(before) && nextLetter.test(next)) || (found === '\u200d' && emoji.test(before) && nextEmoji.test(next));
 }
 
-function escapeOf(c: string, binary: boolean): string {
+function escapeChar(c: string, binary: boolean): string {
   const code = c.codePointAt(0) ?? 0;
   return binary || code < 0x100 ? `\\x${hex(code, 2)}` : `\\u${hex(code, 4)}`;
 }
@@ -151,8 +151,8 @@ function unescaped(escapes: string): string {
 }
 
 /** @param lines  the text has lines: keep line ends and tabs */
-export function shown(value: JsonBytes, lines = false): readonly Shown[] {
-  const parts = partsOf(value, lines);
+export function toDisplaySegments(value: JsonBytes, lines = false): readonly DisplaySegment[] {
+  const parts = splitSegments(value, lines);
   return parts.length <= partsMax ? parts : [{ text: parts.map((p) => p.text).join(''), escape: false }];
 }
 
@@ -160,10 +160,10 @@ export function shown(value: JsonBytes, lines = false): readonly Shown[] {
  * Returns what a text with lines has between two places of its shown form, where an escape takes
  * several characters.
  */
-export function behindShown(text: string, from: number, to: number): string {
+export function sliceByDisplayOffsets(text: string, from: number, to: number): string {
   let at = 0;
   let found = '';
-  for (const part of partsOf(text, true)) {
+  for (const part of splitSegments(text, true)) {
     const piece = part.text.slice(Math.max(0, from - at), Math.max(0, to - at));
     found += part.escape ? unescaped(piece) : piece;
     at += part.text.length;
@@ -171,15 +171,15 @@ export function behindShown(text: string, from: number, to: number): string {
   return found;
 }
 
-function partsOf(value: JsonBytes, lines: boolean): readonly Shown[] {
+function splitSegments(value: JsonBytes, lines: boolean): readonly DisplaySegment[] {
   const binary = typeof value !== 'string';
   const text = binary ? atob(value.base64) : value;
-  const parts: Shown[] = [];
+  const parts: DisplaySegment[] = [];
   let from = 0;
-  for (const { 0: found, index } of text.matchAll(binary ? unseenInBytes : lines ? unseenInLines : unseen)) {
+  for (const { 0: found, index } of text.matchAll(binary ? invisibleInBytes : lines ? invisibleInLines : invisibleChars)) {
     if (isJoiner(text, index, found)) continue;
     if (index > from) parts.push({ text: text.slice(from, index), escape: false });
-    parts.push({ text: Array.from(found, (c) => escapeOf(c, binary)).join(''), escape: true });
+    parts.push({ text: Array.from(found, (c) => escapeChar(c, binary)).join(''), escape: true });
     from = index + found.length;
   }
   if (from < text.length || parts.length === 0) parts.push({ text: text.slice(from), escape: false });
@@ -187,14 +187,14 @@ function partsOf(value: JsonBytes, lines: boolean): readonly Shown[] {
 }
 
 /** Returns the shown text as a single string, for labels and titles. */
-export function plainText(value: JsonBytes): string {
-  return shown(value)
+export function toDisplayString(value: JsonBytes): string {
+  return toDisplaySegments(value)
     .map((p) => p.text)
     .join('');
 }
 
 /** Yields lines like those of `hexdump -C`, in pieces of `length` bytes. */
-export function* hexPieces(bytes: Uint8Array, length: number): Generator<string, void> {
+export function* hexDumpChunks(bytes: Uint8Array, length: number): Generator<string, void> {
   for (let from = 0; from < bytes.length; from += length) {
     let lines = '';
     for (let at = from; at < Math.min(bytes.length, from + length); at += 16) {
@@ -208,7 +208,7 @@ export function* hexPieces(bytes: Uint8Array, length: number): Generator<string,
   }
 }
 
-export function sizeText(bytes: number): string {
+export function formatByteSize(bytes: number): string {
   if (bytes < 1024) return `${bytes} B`;
   const units = ['KB', 'MB', 'GB', 'TB'];
   let value = bytes / 1024;
@@ -220,7 +220,7 @@ export function sizeText(bytes: number): string {
   return `${value.toFixed(value < 10 ? 1 : 0)} ${units[unit]}`;
 }
 
-export function timeText(seconds: number): string {
+export function formatSecondsAsDuration(seconds: number): string {
   const s = Math.max(0, Math.round(seconds));
   if (s < 60) return `${s} s`;
   if (s < 3600) return `${Math.floor(s / 60)} min ${s % 60} s`;

@@ -2,32 +2,32 @@
  * Keeps the newest changes that the feed has sent. It also collects them while other views are
  * open, so that the list is complete when the user returns.
  */
-import type { Change, FeedLine, Focus } from '../protocol.ts';
-import { below, plainText } from './bytes.ts';
-import type { Feed } from './feed.ts';
+import type { FeedKeyChange, FeedMessage, FeedFocus } from '../protocol.ts';
+import { jsonPrefixRange, toDisplayString } from './bytes.ts';
+import type { ChangeFeedClient } from './feed.ts';
 
 /** Changes that are kept. */
 const keptMax = 5_000;
 /** Changes are drawn in groups, each only once. The newest group grows until it has this many. */
 const groupMin = 100;
 
-export interface Heard {
+export interface ReceivedChange {
   readonly id: number;
   /** The time at which the page received it, since an etcd stores none. */
   readonly at: Date;
-  readonly change: Change;
+  readonly change: FeedKeyChange;
 }
 
-export interface Group {
+export interface ChangeGroup {
   readonly id: number;
   /** The newest first. */
-  readonly changes: readonly Heard[];
+  readonly changes: readonly ReceivedChange[];
   /** The highest possible number of changes at that time that the page did not receive. */
   readonly missed: number;
 }
 
 /** Selects the changes to collect. */
-export interface Filter {
+export interface ChangeFilter {
   /** The prefix of the key. */
   readonly prefix: string;
   /** A part of the key or of the value. */
@@ -35,35 +35,35 @@ export interface Filter {
 }
 
 /** Returns what the server should look for: it sees every change, the page only some of them. */
-export function focusOf({ prefix, part }: Filter): Focus | undefined {
+export function filterToFeedFocus({ prefix, part }: ChangeFilter): FeedFocus | undefined {
   if (prefix === '' && part === '') return undefined;
-  return { range: prefix === '' ? { start: '' } : below(prefix), text: part };
+  return { range: prefix === '' ? { start: '' } : jsonPrefixRange(prefix), text: part };
 }
 
 /** Filters changes that the server sent for another focus. */
-function matches({ key, preview }: Change, { prefix, part }: Filter): boolean {
-  const name = plainText(key);
-  return name.startsWith(prefix) && (part === '' || name.includes(part) || plainText(preview).includes(part));
+function matches({ key, preview }: FeedKeyChange, { prefix, part }: ChangeFilter): boolean {
+  const name = toDisplayString(key);
+  return name.startsWith(prefix) && (part === '' || name.includes(part) || toDisplayString(preview).includes(part));
 }
 
-export class ChangeLog {
+export class RecentChangeLog {
   /** The newest first. */
-  groups: readonly Group[] = [];
+  groups: readonly ChangeGroup[] = [];
   /** The number of all changes in the store, including those that are not kept. */
   count = 0;
-  #filter: Filter = { prefix: '', part: '' };
+  #filter: ChangeFilter = { prefix: '', part: '' };
   #nextId = 0;
   #revision = 0;
 
-  constructor(feed: Feed) {
-    feed.listen((line, focus) => this.#hear(line, focus));
+  constructor(feed: ChangeFeedClient) {
+    feed.listen((line, focus) => this.#onFeedMessage(line, focus));
   }
 
-  get filter(): Filter {
+  get filter(): ChangeFilter {
     return this.#filter;
   }
 
-  set filter(filter: Filter) {
+  set filter(filter: ChangeFilter) {
     this.#filter = filter;
     this.groups = this.groups
       .map((group) => ({
@@ -74,9 +74,9 @@ export class ChangeLog {
       .filter(({ changes }) => changes.length > 0);
   }
 
-  #hear(line: FeedLine, focus: Focus | undefined): void {
+  #onFeedMessage(line: FeedMessage, focus: FeedFocus | undefined): void {
     this.count += line.changes.length + line.skipped;
-    const wanted = focusOf(this.#filter);
+    const wanted = filterToFeedFocus(this.#filter);
     const isFocused = wanted !== undefined && JSON.stringify(focus) === JSON.stringify(wanted) && line.focused !== undefined;
     const { changes, skipped } = isFocused ? line.focused : line;
     const fresh = isFocused ? changes : changes.filter((change) => matches(change, this.#filter));
@@ -86,12 +86,12 @@ export class ChangeLog {
     if (fresh.length + skipped + unheard > 0) this.#add(fresh, skipped + unheard);
   }
 
-  #add(changes: readonly Change[], missed: number): void {
+  #add(changes: readonly FeedKeyChange[], missed: number): void {
     const at = new Date();
-    const fresh = changes.map((change): Heard => ({ id: this.#nextId++, at, change })).reverse();
+    const fresh = changes.map((change): ReceivedChange => ({ id: this.#nextId++, at, change })).reverse();
     const [last, ...others] = this.groups;
     const grows = last !== undefined && last.changes.length < groupMin;
-    const group: Group = {
+    const group: ChangeGroup = {
       id: grows ? last.id : this.#nextId++,
       changes: grows ? [...fresh, ...last.changes] : fresh,
       missed: grows ? last.missed + missed : missed,

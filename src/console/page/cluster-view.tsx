@@ -1,22 +1,22 @@
 /** Shows the members, their problems and remedies, and an administrator's operations. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterState, Finding, Me, MemberLine } from '../protocol.ts';
-import { startFlags } from '../start-flags.ts';
-import { sizeText } from './bytes.ts';
-import { type Action, type Chosen, OperationDialog } from './operation-dialog.tsx';
-import { Notice, usePolled } from './parts.tsx';
-import { Plots, slowDisks, useFigures } from './plots.tsx';
-import { ask } from './server.ts';
+import type { ClusterOverview, HealthFinding, CurrentUserInfo, MemberOverview } from '../protocol.ts';
+import { formatNewMemberFlags } from '../start-flags.ts';
+import { formatByteSize } from './bytes.ts';
+import { type AdminOperationKind, type SelectedAdminOperation, AdminOperationDialog } from './operation-dialog.tsx';
+import { Notice, usePolling } from './parts.tsx';
+import { MetricsPlots, findSlowDisks, useMetricsHistory } from './plots.tsx';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
-const everyMs = 2_000;
+const pollMs = 2_000;
 
-export function ClusterView({ me }: { me: Me }): JSX.Element {
-  const { value: state, error, reload } = usePolled((signal) => ask('cluster', {}, signal), everyMs);
-  const figures = useFigures();
-  const slow = slowDisks(figures.points);
-  const [chosen, setChosen] = useState<Chosen>();
+export function ClusterView({ me }: { me: CurrentUserInfo }): JSX.Element {
+  const { value: state, error, reload } = usePolling((signal) => callConsoleApi('cluster', {}, signal), pollMs);
+  const figures = useMetricsHistory();
+  const slow = findSlowDisks(figures.points);
+  const [chosen, setChosen] = useState<SelectedAdminOperation>();
   if (state === undefined) return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
   const mayAct = me.admin && !me.readOnly;
   return (
@@ -64,9 +64,9 @@ export function ClusterView({ me }: { me: Me }): JSX.Element {
       <Members state={state} mayAct={mayAct} onAct={setChosen} />
       <h2>{t.cluster.plots}</h2>
       <p class="quiet">{t.cluster.plotAbout}</p>
-      <Plots {...figures} />
+      <MetricsPlots {...figures} />
       {chosen !== undefined && (
-        <OperationDialog
+        <AdminOperationDialog
           chosen={chosen}
           revision={state.revision}
           onClose={() => {
@@ -83,20 +83,20 @@ export function ClusterView({ me }: { me: Me }): JSX.Element {
  * The text for a problem. For a member that does not answer, it depends on why: only a member that
  * is gone may be replaced.
  */
-function wordsFor(kind: Finding['kind'], member: MemberLine | undefined): { readonly text: string; readonly remedy: string } {
+function describeFinding(kind: HealthFinding['kind'], member: MemberOverview | undefined): { readonly text: string; readonly remedy: string } {
   const presence = kind === 'unreachable' ? member?.presence : undefined;
   return presence === undefined || presence === 'serves' || presence === 'unstarted' ? t.findings[kind] : t.presence[presence];
 }
 
 interface FindingLineProps {
-  readonly finding: Finding;
-  readonly member: MemberLine | undefined;
-  readonly members: readonly MemberLine[];
-  readonly onAct: ((chosen: Chosen) => void) | undefined;
+  readonly finding: HealthFinding;
+  readonly member: MemberOverview | undefined;
+  readonly members: readonly MemberOverview[];
+  readonly onAct: ((chosen: SelectedAdminOperation) => void) | undefined;
 }
 
 function FindingLine({ finding, member, members, onAct }: FindingLineProps): JSX.Element {
-  const { text, remedy } = wordsFor(finding.kind, member);
+  const { text, remedy } = describeFinding(finding.kind, member);
   const name = member === undefined ? '' : member.name || member.id;
   const act = finding.kind === 'no-space' ? 'disarm' : finding.kind === 'corrupt' ? 'disarm-corrupt' : undefined;
   return (
@@ -107,7 +107,7 @@ function FindingLine({ finding, member, members, onAct }: FindingLineProps): JSX
       </strong>{' '}
       {finding.detail !== undefined && <bdi class="quiet">({finding.detail})</bdi>}
       <div>{remedy}</div>
-      {finding.kind === 'unstarted' && member !== undefined && <pre class="told">{startFlags(member, members)}</pre>}
+      {finding.kind === 'unstarted' && member !== undefined && <pre class="told">{formatNewMemberFlags(member, members)}</pre>}
       {act !== undefined && onAct !== undefined && (
         <button type="button" onClick={() => onAct({ what: act })}>
           {t.operations[act].label}
@@ -117,7 +117,7 @@ function FindingLine({ finding, member, members, onAct }: FindingLineProps): JSX
   );
 }
 
-function roleOf(member: MemberLine, leader: string): string {
+function roleOf(member: MemberOverview, leader: string): string {
   if (member.clientUrls.length === 0) return t.cluster.unstarted;
   if (member.presence !== undefined && member.presence !== 'serves') return t.presence[member.presence].label;
   if (member.status === undefined) return t.cluster.away;
@@ -125,7 +125,7 @@ function roleOf(member: MemberLine, leader: string): string {
   return member.id === leader ? t.cluster.leader : t.cluster.follower;
 }
 
-function Members(props: { state: ClusterState; mayAct: boolean; onAct: (chosen: Chosen) => void }): JSX.Element {
+function Members(props: { state: ClusterOverview; mayAct: boolean; onAct: (chosen: SelectedAdminOperation) => void }): JSX.Element {
   const { state, mayAct, onAct } = props;
   const { columns } = t.cluster;
   const ahead = Math.max(0, ...state.members.map((m) => m.status?.raftIndex ?? 0));
@@ -154,11 +154,11 @@ function Members(props: { state: ClusterState; mayAct: boolean; onAct: (chosen: 
 }
 
 interface MemberRowProps {
-  readonly member: MemberLine;
+  readonly member: MemberOverview;
   readonly leader: string;
   /** The newest log index of any member. */
   readonly ahead: number;
-  readonly onAct: ((chosen: Chosen) => void) | undefined;
+  readonly onAct: ((chosen: SelectedAdminOperation) => void) | undefined;
 }
 
 function MemberRow({ member, leader, ahead, onAct }: MemberRowProps): JSX.Element {
@@ -176,7 +176,7 @@ function MemberRow({ member, leader, ahead, onAct }: MemberRowProps): JSX.Elemen
       <td data-column={columns.size}>
         {status !== undefined && (
           <>
-            {sizeText(status.dbSize)} <span class="quiet">{t.cluster.inUse(sizeText(status.dbSizeInUse))}</span>
+            {formatByteSize(status.dbSize)} <span class="quiet">{t.cluster.inUse(formatByteSize(status.dbSizeInUse))}</span>
           </>
         )}
       </td>
@@ -197,22 +197,22 @@ function MemberRow({ member, leader, ahead, onAct }: MemberRowProps): JSX.Elemen
   );
 }
 
-function actionsOn({ id, learner, status }: MemberLine, leader: string): readonly Action[] {
+function actionsOn({ id, learner, status }: MemberOverview, leader: string): readonly AdminOperationKind[] {
   // A learner refuses to be defragmented.
-  const own: readonly Action[] = status === undefined ? [] : learner ? ['snapshot'] : ['snapshot', 'defragment'];
+  const own: readonly AdminOperationKind[] = status === undefined ? [] : learner ? ['snapshot'] : ['snapshot', 'defragment'];
   // Writes would wait in vain for a member that has lost the others.
   const mayLead = id !== leader && (status?.leader ?? '') !== '';
   return [...own, ...(learner ? (['promote-member'] as const) : mayLead ? (['move-leader'] as const) : []), 'remove-member'];
 }
 
 /** A list of operations. Choosing one opens its dialog, and resets the list. */
-function ActionPicker(props: { name: string; actions: readonly Action[]; onPick: (action: Action) => void }): JSX.Element {
+function ActionPicker(props: { name: string; actions: readonly AdminOperationKind[]; onPick: (action: AdminOperationKind) => void }): JSX.Element {
   return (
     <select
       aria-label={`${t.cluster.columns.actions}: ${props.name}`}
       value=""
       onChange={(event) => {
-        const action = event.currentTarget.value as Action;
+        const action = event.currentTarget.value as AdminOperationKind;
         event.currentTarget.value = '';
         props.onPick(action);
       }}

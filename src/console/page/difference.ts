@@ -8,11 +8,11 @@ const context = 3;
 /** Longest change that is compared by words, characters. */
 const wordsMax = 20_000;
 /** Characters of a long line that are shown before and after a changed word. */
-const around = 60;
+const contextChars = 60;
 /** Longest piece that is shown completely, characters. */
-const pieceMax = 2_000;
+const spanCharsMax = 2_000;
 
-export interface Piece {
+export interface DiffSpan {
   readonly text: string;
   readonly changed: boolean;
 }
@@ -20,14 +20,14 @@ export interface Piece {
 export interface DiffRow {
   /** `⋮` stands for omitted equal lines. */
   readonly sign: '+' | '-' | ' ' | '⋮';
-  readonly pieces: readonly Piece[];
+  readonly pieces: readonly DiffSpan[];
 }
 
-export function difference(before: string, after: string): readonly DiffRow[] {
-  const { head, tail } = sameEnds(before, after);
+export function diffTexts(before: string, after: string): readonly DiffRow[] {
+  const { head, tail } = commonEnds(before, after);
   const rows: DiffRow[] = [];
   const same = (text: string, from: number, to: number): void => {
-    const lines = linesOf(text);
+    const lines = splitLines(text);
     const left = lines.length - from - to;
     if (left <= 1) for (const line of lines) rows.push(plainRow(' ', line));
     else {
@@ -50,7 +50,7 @@ export function difference(before: string, after: string): readonly DiffRow[] {
       for (const row of changedLines(change.value, next.value)) rows.push(row);
       i++;
     } else if (change.removed || change.added)
-      for (const line of linesOf(change.value)) rows.push(plainRow(change.added ? '+' : '-', line));
+      for (const line of splitLines(change.value)) rows.push(plainRow(change.added ? '+' : '-', line));
     else same(change.value, context, context);
   }
   same(before.slice(before.length - tail), context, 0);
@@ -61,7 +61,7 @@ export function difference(before: string, after: string): readonly DiffRow[] {
  * Counts the characters of the whole lines that both texts begin and end with. In a long text, that
  * is most of it, and need not be compared by lines.
  */
-function sameEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
+function commonEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
   const shorter = Math.min(a.length, b.length);
   let head = 0;
   while (head < shorter && a.charCodeAt(head) === b.charCodeAt(head)) head++;
@@ -72,7 +72,7 @@ function sameEnds(a: string, b: string): { readonly head: number; readonly tail:
   return { head, tail: lineEnd < 0 ? 0 : a.length - lineEnd - 1 };
 }
 
-function linesOf(text: string): readonly string[] {
+function splitLines(text: string): readonly string[] {
   return text === '' ? [] : text.replace(/\n$/, '').split('\n');
 }
 
@@ -81,16 +81,16 @@ const plainRow = (sign: DiffRow['sign'], text: string): DiffRow => ({
   pieces: [{ text: shortened(text, true, true), changed: false }],
 });
 
-type Word = Piece & { readonly side?: '+' | '-' };
+type Word = DiffSpan & { readonly side?: '+' | '-' };
 
 /** Returns the rows for lines that replaced others. */
 function changedLines(before: string, after: string): readonly DiffRow[] {
-  const words = wordsOf(before, after);
+  const words = diffByWords(before, after);
   const common = words.reduce((text, w) => (w.changed ? text : text + w.text.trim()), '');
   // If almost all words have changed, marks would not help.
   const isOther = (!/\w/.test(common) || common.length * 8 < Math.min(before.length, after.length)) && before.trim() !== after.trim();
   const side = (sign: '+' | '-'): readonly DiffRow[] => {
-    const lines: Piece[][] = [[]];
+    const lines: DiffSpan[][] = [[]];
     for (const word of words) {
       if (word.side !== undefined && word.side !== sign) continue;
       word.text.split('\n').forEach((text, i) => {
@@ -106,27 +106,27 @@ function changedLines(before: string, after: string): readonly DiffRow[] {
   };
   const [left, right] = [side('-'), side('+')];
   if (before.endsWith('\n') === after.endsWith('\n')) return [...left, ...right];
-  return before.endsWith('\n') ? [...lineEnded(left), ...right] : [...left, ...lineEnded(right)];
+  return before.endsWith('\n') ? [...markFinalNewline(left), ...right] : [...left, ...markFinalNewline(right)];
 }
 
 /** Marks the last line end, which would be an invisible difference. */
-function lineEnded(rows: readonly DiffRow[]): readonly DiffRow[] {
+function markFinalNewline(rows: readonly DiffRow[]): readonly DiffRow[] {
   const last = rows.at(-1);
   return last === undefined ? rows : [...rows.slice(0, -1), { ...last, pieces: [...last.pieces, { text: '⏎', changed: true }] }];
 }
 
 /** A character that belongs to a word, or a half of an emoji or another rare character. */
-const inside = /[\w\ud800-\udfff]/;
+const wordChar = /[\w\ud800-\udfff]/;
 
 /** Compares two texts by words, between their equal ends. */
-function wordsOf(before: string, after: string): readonly Word[] {
+function diffByWords(before: string, after: string): readonly Word[] {
   const shorter = Math.min(before.length, after.length);
   let head = 0;
   while (head < shorter && before.charCodeAt(head) === after.charCodeAt(head)) head++;
-  while (head > 0 && inside.test(before.charAt(head - 1))) head--;
+  while (head > 0 && wordChar.test(before.charAt(head - 1))) head--;
   let tail = 0;
   while (tail < shorter - head && before.charCodeAt(before.length - 1 - tail) === after.charCodeAt(after.length - 1 - tail)) tail++;
-  while (tail > 0 && inside.test(before.charAt(before.length - tail))) tail--;
+  while (tail > 0 && wordChar.test(before.charAt(before.length - tail))) tail--;
   const [left, right] = [before.slice(head, before.length - tail), after.slice(head, after.length - tail)];
   const words = left.length + right.length > wordsMax ? undefined : diffWordsWithSpace(left, right, { timeout: timeoutMs });
   const middle: readonly Word[] =
@@ -143,7 +143,7 @@ function wordsOf(before: string, after: string): readonly Word[] {
 
 /** Shortens a long text to the part next to a change, or to its beginning if it stands alone. */
 function shortened(text: string, isFirst: boolean, isLast: boolean): string {
-  if (text.length <= (isFirst && isLast ? pieceMax : 4 * around)) return text;
-  if (isFirst && isLast) return `${text.slice(0, pieceMax)}…`;
-  return `${isFirst ? '' : text.slice(0, around)}…${isLast ? '' : text.slice(-around)}`;
+  if (text.length <= (isFirst && isLast ? spanCharsMax : 4 * contextChars)) return text;
+  if (isFirst && isLast) return `${text.slice(0, spanCharsMax)}…`;
+  return `${isFirst ? '' : text.slice(0, contextChars)}…${isLast ? '' : text.slice(-contextChars)}`;
 }

@@ -4,23 +4,23 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { JsonBytes, Pair } from '../protocol.ts';
-import { plainText } from './bytes.ts';
+import type { JsonBytes, JsonKeyValue } from '../protocol.ts';
+import { toDisplayString } from './bytes.ts';
 import type { TextEditor } from './editor.ts';
-import { jsonError, kindOf, type TextKind } from './forms.ts';
-import { type Life, LifeFields, lifeOf } from './life-fields.tsx';
+import { findJsonSyntaxError, guessTextLanguage, type TextLanguage } from './forms.ts';
+import { type KeyExpiry, KeyExpiryFields, parseKeyExpiry } from './life-fields.tsx';
 import { Dialog, Notice } from './parts.tsx';
-import { useStay } from './place.ts';
-import { Review } from './review.tsx';
-import { changeAwaitsLogin } from './session.ts';
-import { storedForm } from './stored-form.ts';
+import { useNavigationGuard } from './place.ts';
+import { WriteReview } from './review.tsx';
+import { isWriteAwaitingLogin } from './session.ts';
+import { toEditableText } from './stored-form.ts';
 import { TextField } from './text-field.tsx';
 import { t } from './texts.ts';
-import { yamlError } from './yaml-check.ts';
+import { findYamlSyntaxError } from './yaml-check.ts';
 
-export interface EditProps {
+export interface EditDialogProps {
   /** Undefined for a new key. */
-  readonly pair: Pair | undefined;
+  readonly pair: JsonKeyValue | undefined;
   /** The beginning of a new key's name. */
   readonly prefix?: string;
   /** The first text of a new key's value, copied from another key. */
@@ -28,19 +28,19 @@ export interface EditProps {
   readonly onClose: (saved: JsonBytes | undefined) => void;
 }
 
-export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps): JSX.Element {
+export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialogProps): JSX.Element {
   const original = typeof pair?.value === 'string' ? pair.value : value;
-  const [language, setLanguage] = useState<TextKind>(() => kindOf(original));
+  const [language, setLanguage] = useState<TextLanguage>(() => guessTextLanguage(original));
   /** The user has chosen the language. */
   const [isChosen, setChosen] = useState(false);
-  const [form, setForm] = useState(() => storedForm(original, language));
+  const [form, setForm] = useState(() => toEditableText(original, language));
   const [name, setName] = useState(prefix);
-  const [life, setLife] = useState<Life>({ kind: 'ever', text: '' });
+  const [life, setLife] = useState<KeyExpiry>({ kind: 'ever', text: '' });
   const [reviewed, setReviewed] = useState<string>();
   const [error, setError] = useState('');
   const [leaving, setLeaving] = useState(false);
   const [isSent, setSent] = useState(false);
-  const mayBeStored = isSent && !changeAwaitsLogin();
+  const mayBeStored = isSent && !isWriteAwaitingLogin();
   const editor = useRef<TextEditor>(null);
   /** Aborts the running check. */
   const [checking, setChecking] = useState<AbortController>();
@@ -67,12 +67,12 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps
     stop.signal.throwIfAborted();
     const stored = editor.current?.changed === true ? form.stored(text) : original;
     if (pair !== undefined && stored === original) throw new Error(t.edit.same);
-    lifeOf(life);
+    parseKeyExpiry(life);
     setReviewed(stored);
   };
-  const speak = (next: TextKind): void => {
+  const speak = (next: TextLanguage): void => {
     setChecking(undefined);
-    const changed = storedForm(form.stored(editor.current?.text ?? ''), next);
+    const changed = toEditableText(form.stored(editor.current?.text ?? ''), next);
     setLanguage(next);
     setChosen(true);
     setForm(changed);
@@ -83,12 +83,12 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps
     if (isChanged) setLeaving(true);
     return isChanged;
   };
-  useStay(mustStay);
+  useNavigationGuard(mustStay);
   const leave = (): void => {
     if (!mustStay()) onClose(undefined);
   };
   return (
-    <Dialog wide title={pair === undefined ? t.edit.newTitle : `${t.edit.title}: ${plainText(pair.key)}`} onClose={leave}>
+    <Dialog wide title={pair === undefined ? t.edit.newTitle : `${t.edit.title}: ${toDisplayString(pair.key)}`} onClose={leave}>
       {leaving && (
         <div class="notice bad bar" role="alert">
           {mayBeStored ? t.edit.sent : t.edit.unsaved}
@@ -102,11 +102,11 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps
         </div>
       )}
       {reviewed !== undefined && (
-        <Review
+        <WriteReview
           name={key}
           seen={pair}
           value={reviewed}
-          life={pair === undefined ? lifeOf(life) : undefined}
+          life={pair === undefined ? parseKeyExpiry(life) : undefined}
           onBack={() => setReviewed(undefined)}
           onSent={setSent}
           onDone={() => onClose(key)}
@@ -137,7 +137,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps
         <div class="bar">
           <label class="inline">
             {t.edit.checkAs}{' '}
-            <select value={language} onChange={(event) => speak(event.currentTarget.value as TextKind)}>
+            <select value={language} onChange={(event) => speak(event.currentTarget.value as TextLanguage)}>
               {Object.entries(t.edit.checks).map(([id, label]) => (
                 <option key={id} value={id}>
                   {label}
@@ -145,7 +145,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps
               ))}
             </select>
           </label>
-          {pair === undefined && <LifeFields life={life} onChange={setLife} />}
+          {pair === undefined && <KeyExpiryFields life={life} onChange={setLife} />}
         </div>
         {error !== '' && <Notice kind="bad">{error}</Notice>}
         <footer>
@@ -162,7 +162,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditProps
 }
 
 /** Returns what is not valid, and where; undefined if all is. */
-async function syntaxError(text: string, language: TextKind, signal: AbortSignal): Promise<string | undefined> {
+async function syntaxError(text: string, language: TextLanguage, signal: AbortSignal): Promise<string | undefined> {
   if (language === 'text') return undefined;
-  return language === 'json' ? jsonError(text) : yamlError(text, signal);
+  return language === 'json' ? findJsonSyntaxError(text) : findYamlSyntaxError(text, signal);
 }

@@ -11,13 +11,13 @@ import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/sea
 import { Compartment, EditorSelection, EditorState, type Extension } from '@codemirror/state';
 import { EditorView, highlightActiveLine, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
-import type { TextKind } from './forms.ts';
+import type { TextLanguage } from './forms.ts';
 
-export interface EditorOptions {
+export interface TextEditorOptions {
   readonly parent: ShadowRoot;
   readonly label: string;
   readonly text: string;
-  readonly language: TextKind;
+  readonly language: TextLanguage;
 }
 
 /** Begins a line with the blanks of the line before, which may be tabs. All other blanks stay. */
@@ -34,7 +34,7 @@ function breakLine(view: EditorView): boolean {
 
 const plain = (): Extension => keymap.of([{ key: 'Enter', run: breakLine, shift: breakLine }]);
 
-const languages: Readonly<Record<TextKind, () => Extension>> = { text: plain, json, yaml };
+const languages: Readonly<Record<TextLanguage, () => Extension>> = { text: plain, json, yaml };
 
 const colours = HighlightStyle.define([
   { tag: [tags.propertyName, tags.definition(tags.propertyName)], color: 'var(--line-1)' },
@@ -43,7 +43,7 @@ const colours = HighlightStyle.define([
   { tag: tags.comment, color: 'var(--quiet)' },
 ]);
 
-const look = EditorView.theme({
+const editorTheme = EditorView.theme({
   '&': { color: 'var(--text)', backgroundColor: 'var(--paper)', fontSize: '0.87rem', height: '100%' },
   '&.cm-focused': { outline: 'none' },
   '.cm-scroller': { fontFamily: 'var(--mono)', lineHeight: '1.45' },
@@ -62,7 +62,7 @@ export class TextEditor {
   readonly #language = new Compartment();
   #given;
 
-  constructor({ parent, label, text, language }: EditorOptions) {
+  constructor({ parent, label, text, language }: TextEditorOptions) {
     const state = EditorState.create({
       doc: text,
       extensions: [
@@ -78,7 +78,7 @@ export class TextEditor {
         EditorView.lineWrapping,
         EditorView.contentAttributes.of({ 'aria-label': label }),
         keymap.of([...defaultKeymap, ...historyKeymap, ...searchKeymap]),
-        look,
+        editorTheme,
       ],
     });
     this.#given = state.doc;
@@ -95,7 +95,7 @@ export class TextEditor {
   }
 
   /** Replaces the text by another form of the same value. */
-  replace(text: string, language: TextKind): void {
+  replace(text: string, language: TextLanguage): void {
     const { changed } = this;
     this.#view.dispatch({
       changes: { from: 0, to: this.#view.state.doc.length, insert: text },

@@ -1,32 +1,32 @@
 /** The single watch of the page. It passes changes to every view that listens. */
-import type { FeedLine, Focus, Root, Trouble } from '../protocol.ts';
-import { forgetRevisions, noteRevision } from './seen-times.ts';
-import { follow, Refused } from './server.ts';
-import { awaitsLogin, currentProof, noteProof } from './session.ts';
+import type { FeedMessage, FeedFocus, AccessRange, ClusterProblem } from '../protocol.ts';
+import { clearRevisionTimes, recordRevisionTime } from './seen-times.ts';
+import { streamChangeFeed, ConsoleRequestError } from './server.ts';
+import { isRequestAwaitingLogin, currentStoreProof, setCurrentStoreProof } from './session.ts';
 import { t } from './texts.ts';
 
 /** Pause before a broken feed is opened again, ms. */
 const pauseMs = 1_000;
 /** A new focus waits this long for the next one, ms, since the user may be typing. */
-const lookMs = 200;
+const focusDebounceMs = 200;
 
 /**
  * After this time without a line, ms, the connection counts as lost, and another is opened. The
  * server sends a line every 15 s, but the browser may never learn that a connection was cut, for
  * example while the machine slept, or that a proxy keeps the lines to itself.
  */
-const silentMs = 40_000;
+const idleTimeoutMs = 40_000;
 
 /** `away`: the console's server does not answer. `refused`: it refuses the feed, with a reason. */
-export type FeedTrouble = Trouble | { readonly kind: 'away' | 'refused'; readonly detail: string };
+export type ChangeFeedProblem = ClusterProblem | { readonly kind: 'away' | 'refused'; readonly detail: string };
 
 /** `focus` is the one that `line.focused` belongs to. */
-type Listener = (line: FeedLine, focus: Focus | undefined) => void;
+type Listener = (line: FeedMessage, focus: FeedFocus | undefined) => void;
 
-export class Feed {
+export class ChangeFeedClient {
   readonly #listeners = new Set<Listener>();
-  readonly #ranges: readonly Root[];
-  #focus: Focus | undefined;
+  readonly #ranges: readonly AccessRange[];
+  #focus: FeedFocus | undefined;
   #closed = false;
   #opened = false;
   /** Ends the current stream. */
@@ -40,19 +40,19 @@ export class Feed {
   #seen = 0;
   /** The page shows another store than the feed follows, until it is loaded again. */
   #isReplaced = false;
-  #looking: ReturnType<typeof setTimeout> | undefined;
-  #silence: ReturnType<typeof setTimeout> | undefined;
+  #focusTimer: ReturnType<typeof setTimeout> | undefined;
+  #idleTimer: ReturnType<typeof setTimeout> | undefined;
   /**
    * Called with each line. The argument says why the cluster or the console does not serve;
    * undefined if they do.
    */
-  onTrouble: ((trouble: FeedTrouble | undefined) => void) | undefined;
+  onTrouble: ((trouble: ChangeFeedProblem | undefined) => void) | undefined;
   /** Called with each line that names its cluster. */
   onCluster: ((id: string) => void) | undefined;
   /** Called when the cluster has another store than before: what the page shows is old. */
   onReplaced: (() => void) | undefined;
 
-  constructor(ranges: readonly Root[]) {
+  constructor(ranges: readonly AccessRange[]) {
     this.#ranges = ranges;
   }
 
@@ -70,26 +70,26 @@ export class Feed {
   /**
    * Asks the server to send every change of what the user looks at, however many others there are.
    */
-  look(focus: Focus | undefined): void {
+  look(focus: FeedFocus | undefined): void {
     const isSame = JSON.stringify(focus) === JSON.stringify(this.#focus);
     this.#focus = focus;
     // A stream with the old focus does no harm.
     if (isSame || focus === undefined || !this.#opened) return;
-    clearTimeout(this.#looking);
-    this.#looking = setTimeout(() => this.#stop.abort(), lookMs);
+    clearTimeout(this.#focusTimer);
+    this.#focusTimer = setTimeout(() => this.#stop.abort(), focusDebounceMs);
   }
 
   close(): void {
     this.#closed = true;
-    clearTimeout(this.#looking);
-    clearTimeout(this.#silence);
+    clearTimeout(this.#focusTimer);
+    clearTimeout(this.#idleTimer);
     this.#stop.abort();
   }
 
   /** Waits for the next line. While somebody has to log in, none can come. */
   #expectLine(): void {
-    clearTimeout(this.#silence);
-    this.#silence = setTimeout(() => (awaitsLogin() ? this.#expectLine() : this.#reopen()), silentMs);
+    clearTimeout(this.#idleTimer);
+    this.#idleTimer = setTimeout(() => (isRequestAwaitingLogin() ? this.#expectLine() : this.#reopen()), idleTimeoutMs);
   }
 
   #reopen(): void {
@@ -107,25 +107,25 @@ export class Feed {
       this.#since = undefined;
       this.#expectLine();
       try {
-        const proof = this.#isReplaced ? undefined : currentProof();
-        await follow({ ranges: this.#ranges, focus, since, seen: this.#seen, proof }, signal, (line) => {
+        const proof = this.#isReplaced ? undefined : currentStoreProof();
+        await streamChangeFeed({ ranges: this.#ranges, focus, since, seen: this.#seen, proof }, signal, (line) => {
           if (signal.aborted) return;
           this.#expectLine();
           if (line.replaced === true) {
             revision = undefined;
             this.#seen = 0;
             this.#isReplaced = true;
-            forgetRevisions();
+            clearRevisionTimes();
             this.onReplaced?.();
           } else {
             ({ revision } = line);
             this.#seen = Math.max(this.#seen, revision);
-            noteRevision(revision);
+            recordRevisionTime(revision);
           }
           this.onTrouble?.(line.trouble);
           if (line.clusterId !== undefined) this.onCluster?.(line.clusterId);
           // With the old proof, no change that was meant for the old store is made in the new one.
-          if (line.proof !== undefined && !this.#isReplaced) noteProof(line.proof);
+          if (line.proof !== undefined && !this.#isReplaced) setCurrentStoreProof(line.proof);
           for (const listener of this.#listeners) listener(line, focus);
         });
       } catch (error) {
@@ -136,10 +136,10 @@ export class Feed {
         const { message } = error as Error;
         // What has changed since then is forgotten: the next stream begins with what is there now.
         if (since !== undefined && message.includes('compacted')) continue;
-        const isThere = error instanceof Refused && !error.away;
+        const isThere = error instanceof ConsoleRequestError && !error.away;
         this.onTrouble?.({ kind: isThere ? 'refused' : 'away', detail: message });
       }
-      clearTimeout(this.#silence);
+      clearTimeout(this.#idleTimer);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }

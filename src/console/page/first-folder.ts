@@ -1,2 +1,2 @@
 /** Entries of a folder's first page. The early question and the tree must agree on it. */
-export const firstPage = 200;
+export const treeFirstPageSize = 200;

@@ -1,7 +1,7 @@
 /** Sends the first view's questions while the browser still parses the rest of the page. */
-import { firstPage } from './first-folder.ts';
-import { chosenSeparator } from './separator.ts';
-import { askEarly, takeToken } from './server.ts';
+import { treeFirstPageSize } from './first-folder.ts';
+import { storedKeySeparator } from './separator.ts';
+import { prefetchRequest, consumeTokenFromUrl } from './server.ts';
 
-const folder = { within: { start: '' }, prefix: '', separator: chosenSeparator(), limit: firstPage };
-globalThis.firstAnswers = takeToken().then(() => Promise.all([askEarly('me', {}), askEarly('folder', folder)]));
+const folder = { within: { start: '' }, prefix: '', separator: storedKeySeparator(), limit: treeFirstPageSize };
+globalThis.firstAnswers = consumeTokenFromUrl().then(() => Promise.all([prefetchRequest('me', {}), prefetchRequest('folder', folder)]));

@@ -1,19 +1,19 @@
 /** Lists the stored versions of a key. Each can be compared with the one before, and restored. */
 import { Fragment, type JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JsonBytes, Pair, Version } from '../protocol.ts';
-import { sizeText } from './bytes.ts';
+import type { JsonBytes, JsonKeyValue, KeyHistoryVersion } from '../protocol.ts';
+import { formatByteSize } from './bytes.ts';
 import { DiffView } from './diff-view.tsx';
-import { Dialog, Notice, usePolled } from './parts.tsx';
-import { Review } from './review.tsx';
-import { seenAt } from './seen-times.ts';
-import { ask } from './server.ts';
+import { Dialog, Notice, usePolling } from './parts.tsx';
+import { WriteReview } from './review.tsx';
+import { revisionFirstSeenAt } from './seen-times.ts';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
 export interface HistoryViewProps {
   readonly name: JsonBytes;
   /** The current pair; undefined if the key does not exist. */
-  readonly now: Pair | undefined;
+  readonly now: JsonKeyValue | undefined;
   readonly readOnly: boolean;
   readonly onRestored: () => void;
 }
@@ -22,9 +22,9 @@ export interface HistoryViewProps {
  * Returns the value of a version. Long values do not come with the list.
  * @throws Error if the version was compacted meanwhile
  */
-async function valueOf(name: JsonBytes, { type, value, revision }: Version): Promise<JsonBytes> {
+async function fetchVersionValue(name: JsonBytes, { type, value, revision }: KeyHistoryVersion): Promise<JsonBytes> {
   if (value !== undefined || type === 'delete') return value ?? '';
-  const { pair } = await ask('key', { key: name, revision });
+  const { pair } = await callConsoleApi('key', { key: name, revision });
   if (pair === undefined) throw new Error(t.history.gone(revision));
   return pair.value;
 }
@@ -32,17 +32,17 @@ async function valueOf(name: JsonBytes, { type, value, revision }: Version): Pro
 /**
  * The time of a version, with the date unless it is today. The Swedish format is that of ISO 8601.
  */
-function timeText({ time, revision }: Version): string {
-  const at = time === undefined ? seenAt(revision) : new Date(time);
+function formatVersionTime({ time, revision }: KeyHistoryVersion): string {
+  const at = time === undefined ? revisionFirstSeenAt(revision) : new Date(time);
   if (at === undefined) return '';
   const clock = at.toTimeString().slice(0, 8);
   return at.toDateString() === new Date().toDateString() ? clock : `${at.toLocaleDateString('sv')} ${clock}`;
 }
 
 export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProps): JSX.Element {
-  const { value: found, error } = usePolled((signal) => ask('history', { key: name }, signal), 0, now?.modRevision);
+  const { value: found, error } = usePolling((signal) => callConsoleApi('history', { key: name }, signal), 0, now?.modRevision);
   const [open, setOpen] = useState<number>();
-  const [restoring, setRestoring] = useState<Version>();
+  const [restoring, setRestoring] = useState<KeyHistoryVersion>();
   if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
   if (found === undefined) return <p class="quiet">{t.loading}</p>;
   const { versions, compacted, more } = found;
@@ -80,8 +80,8 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
                     {isNow && <span class="badge">{t.history.current}</span>}
                   </td>
                   <td>{type === 'put' ? t.history.put : t.history.delete}</td>
-                  <td>{type === 'put' ? sizeText(size) : ''}</td>
-                  <td>{timeText(version)}</td>
+                  <td>{type === 'put' ? formatByteSize(size) : ''}</td>
+                  <td>{formatVersionTime(version)}</td>
                   {hasUsers && (
                     <td>
                       <bdi>{version.user}</bdi>
@@ -126,9 +126,9 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
 }
 
 /** Shows the difference between a version and the one before. */
-function VersionChange({ name, version, earlier }: { name: JsonBytes; version: Version; earlier: Version | undefined }): JSX.Element {
-  const { value, error } = usePolled(
-    async () => ({ before: earlier === undefined ? '' : await valueOf(name, earlier), after: await valueOf(name, version) }),
+function VersionChange({ name, version, earlier }: { name: JsonBytes; version: KeyHistoryVersion; earlier: KeyHistoryVersion | undefined }): JSX.Element {
+  const { value, error } = usePolling(
+    async () => ({ before: earlier === undefined ? '' : await fetchVersionValue(name, earlier), after: await fetchVersionValue(name, version) }),
     0,
   );
   if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
@@ -143,18 +143,18 @@ function VersionChange({ name, version, earlier }: { name: JsonBytes; version: V
 
 interface RestoreDialogProps {
   readonly name: JsonBytes;
-  readonly version: Version;
+  readonly version: KeyHistoryVersion;
   readonly onClose: (done: boolean) => void;
 }
 
 function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Element {
-  const { value, error } = usePolled(async () => ({ old: await valueOf(name, version), now: (await ask('key', { key: name })).pair }), 0);
+  const { value, error } = usePolling(async () => ({ old: await fetchVersionValue(name, version), now: (await callConsoleApi('key', { key: name })).pair }), 0);
   return (
     <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
       <p>{t.history.restoreAbout(version.revision)}</p>
       {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
       {value !== undefined && value.now === undefined && version.lease !== '' && <Notice>{t.history.unleased}</Notice>}
-      {value !== undefined && <Review name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />}
+      {value !== undefined && <WriteReview name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />}
     </Dialog>
   );
 }

@@ -5,13 +5,13 @@ import type { JsonBytes } from '../protocol.ts';
 import { Dialog } from './parts.tsx';
 import { t } from './texts.ts';
 
-export interface JumpProps {
+export interface JumpToKeyDialogProps {
   /** The common prefix of the folder's keys. */
   readonly prefix: JsonBytes;
   readonly onClose: (key: string | undefined) => void;
 }
 
-export function JumpDialog({ prefix, onClose }: JumpProps): JSX.Element {
+export function JumpToKeyDialog({ prefix, onClose }: JumpToKeyDialogProps): JSX.Element {
   const [key, setKey] = useState(typeof prefix === 'string' ? prefix : '');
   return (
     <Dialog title={t.tree.jump} onClose={() => onClose(undefined)}>

@@ -1,21 +1,21 @@
 /** The menu of the chosen key, with its less common actions. */
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { type Ask, type JsonBytes, type Pair, questionMax } from '../protocol.ts';
-import type { Action } from './actions.tsx';
-import { fromBytes, sizeText } from './bytes.ts';
-import { Menu, type MenuItem, type MenuProps } from './menu.tsx';
+import { type ConsoleParams, type JsonBytes, type JsonKeyValue, consoleRequestBytesMax } from '../protocol.ts';
+import type { KeyAction } from './actions.tsx';
+import { encodeJsonBytes, formatByteSize } from './bytes.ts';
+import { ActionMenu, type MenuItem, type ActionMenuProps } from './menu.tsx';
 import { Dialog, Notice } from './parts.tsx';
-import { Review } from './review.tsx';
-import { download } from './server.ts';
+import { WriteReview } from './review.tsx';
+import { startDownload } from './server.ts';
 import { t } from './texts.ts';
 
 export interface KeyMenuProps {
   readonly name: JsonBytes;
   /** The pair as the page shows it; undefined if the key does not exist. */
-  readonly pair: Pair | undefined;
+  readonly pair: JsonKeyValue | undefined;
   readonly readOnly: boolean;
-  readonly onAction: (action: Action) => void;
+  readonly onAction: (action: KeyAction) => void;
   readonly onWritten: () => void;
 }
 
@@ -29,21 +29,21 @@ interface ChosenFile {
 
 /** Size of the question that saves a value. It is larger than the value: bytes that are no text are sent in base64. */
 function sentBytes(key: JsonBytes, value: JsonBytes): number {
-  const question: Ask<'save'> = { key, value, expected: Number.MAX_SAFE_INTEGER };
+  const question: ConsoleParams<'save'> = { key, value, expected: Number.MAX_SAFE_INTEGER };
   return new Blob([JSON.stringify(question)]).size;
 }
 
 export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuProps): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
-  const [place, setPlace] = useState<MenuProps['place']>();
+  const [place, setPlace] = useState<ActionMenuProps['place']>();
   const [file, setFile] = useState<ChosenFile>();
   const read = async (): Promise<void> => {
     const [chosen] = input.current?.files ?? [];
     if (chosen === undefined) return;
     const title = `${t.key.upload}: ${chosen.name}`;
-    const value = chosen.size > questionMax ? undefined : fromBytes(new Uint8Array(await chosen.arrayBuffer()));
+    const value = chosen.size > consoleRequestBytesMax ? undefined : encodeJsonBytes(new Uint8Array(await chosen.arrayBuffer()));
     const sent = value === undefined ? chosen.size : sentBytes(name, value);
-    setFile({ title, sent, value: sent > questionMax ? undefined : value });
+    setFile({ title, sent, value: sent > consoleRequestBytesMax ? undefined : value });
   };
   const close = (): void => {
     setFile(undefined);
@@ -51,7 +51,7 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
     if (input.current !== null) input.current.value = '';
   };
   const items: MenuItem[] = [];
-  if (pair !== undefined) items.push({ label: t.key.download, run: () => void download({ what: 'value', key: name }) });
+  if (pair !== undefined) items.push({ label: t.key.download, run: () => void startDownload({ what: 'value', key: name }) });
   if (!readOnly) items.push({ label: t.key.upload, run: () => input.current?.click() });
   if (!readOnly && pair !== undefined)
     items.push(
@@ -74,14 +74,14 @@ export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuPr
           ⋯
         </button>
       )}
-      {place !== undefined && <Menu label={t.key.more} items={items} place={place} onClose={() => setPlace(undefined)} />}
+      {place !== undefined && <ActionMenu label={t.key.more} items={items} place={place} onClose={() => setPlace(undefined)} />}
       <input ref={input} type="file" hidden aria-label={t.key.upload} onChange={() => void read()} />
       {file !== undefined && (
         <Dialog wide title={file.title} onClose={close}>
           {file.value === undefined ? (
-            <Notice kind="bad">{t.key.tooLarge(sizeText(file.sent), sizeText(questionMax))}</Notice>
+            <Notice kind="bad">{t.key.tooLarge(formatByteSize(file.sent), formatByteSize(consoleRequestBytesMax))}</Notice>
           ) : (
-            <Review
+            <WriteReview
               name={name}
               seen={pair}
               value={file.value}

@@ -1,15 +1,15 @@
 /** Shows a key: its value, its history, and its actions. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Answer, JsonBytes, Pair, Seen } from '../protocol.ts';
-import type { Action } from './actions.tsx';
-import { idOf, plainText, sameBytes, sizeText, timeText } from './bytes.ts';
+import type { ConsoleResponse, JsonBytes, JsonKeyValue, DisplayedKeyRevision } from '../protocol.ts';
+import type { KeyAction } from './actions.tsx';
+import { jsonBytesMapKey, toDisplayString, jsonBytesEqual, formatByteSize, formatSecondsAsDuration } from './bytes.ts';
 import { EditDialog } from './edit-dialog.tsx';
 import { HistoryView } from './history-view.tsx';
 import { KeyMenu } from './key-menu.tsx';
-import { Bytes, Notice, usePolled, useSeconds, useShortcuts } from './parts.tsx';
-import { ask } from './server.ts';
-import { lineEnds } from './stored-form.ts';
+import { EscapedBytes, Notice, usePolling, useClockSeconds, useShortcuts } from './parts.tsx';
+import { callConsoleApi } from './server.ts';
+import { detectLineEndings } from './stored-form.ts';
 import { t } from './texts.ts';
 import { ValueView } from './value-view.tsx';
 
@@ -19,7 +19,7 @@ const leaseMs = 5_000;
 type Tab = keyof typeof t.key.tabs;
 const tabs: readonly Tab[] = ['value', 'history'];
 
-export interface SeenChange {
+export interface LatestKeyChange {
   readonly revision: number;
   readonly deleted: boolean;
   /** The revision of the store at which this was the key's last change, if the feed has looked. */
@@ -27,7 +27,7 @@ export interface SeenChange {
 }
 
 /** Whether the key is another one than the page shows. */
-function isNews({ revision, deleted, lastAt = 0 }: SeenChange, shown: Answer<'key'>, pair: Pair | undefined): boolean {
+function isShownKeyStale({ revision, deleted, lastAt = 0 }: LatestKeyChange, shown: ConsoleResponse<'key'>, pair: JsonKeyValue | undefined): boolean {
   if (deleted && pair === undefined) return false;
   // In a cluster that was restored from a backup, the last change may be an older one.
   return lastAt > shown.revision ? revision !== pair?.modRevision : revision > (pair?.modRevision ?? shown.revision);
@@ -37,17 +37,17 @@ export interface KeyViewProps {
   readonly name: JsonBytes;
   readonly readOnly: boolean;
   /** The newest change of this key that the page has received. */
-  readonly change: SeenChange | undefined;
-  readonly onAction: (action: Action) => void;
+  readonly change: LatestKeyChange | undefined;
+  readonly onAction: (action: KeyAction) => void;
   /** Called with the value that is shown; undefined when none is shown any more. */
-  readonly onShown: (seen: Seen | undefined) => void;
+  readonly onShown: (seen: DisplayedKeyRevision | undefined) => void;
 }
 
 export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewProps): JSX.Element {
   const { found, error, isReading, reload, newest } = useKey(name);
   const [tab, setTab] = useState<Tab>('value');
-  const [edited, setEdited] = useState<Pair>();
-  const pair = found?.pair !== undefined && sameBytes(found.pair.key, name) ? found.pair : undefined;
+  const [edited, setEdited] = useState<JsonKeyValue>();
+  const pair = found?.pair !== undefined && jsonBytesEqual(found.pair.key, name) ? found.pair : undefined;
   const editable = pair !== undefined && whyNotEditable(pair) === undefined;
   const edit = async (): Promise<void> => {
     const now = (await newest())?.pair;
@@ -75,7 +75,7 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
 
   const { kind, ttl } = found;
   return (
-    <section class="key" aria-label={plainText(name)}>
+    <section class="key" aria-label={toDisplayString(name)}>
       <Heading name={name} />
       {pair === undefined ? (
         <Notice>
@@ -87,9 +87,9 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
           )}
         </Notice>
       ) : (
-        <Facts pair={pair} ttl={ttl} />
+        <KeyMetadataList pair={pair} ttl={ttl} />
       )}
-      {change !== undefined && !isReading && edited === undefined && isNews(change, found, pair) && (
+      {change !== undefined && !isReading && edited === undefined && isShownKeyStale(change, found, pair) && (
         <Notice>
           {change.deleted ? t.key.deleted(change.revision) : t.key.changed(change.revision)}{' '}
           <button type="button" onClick={reload}>
@@ -112,7 +112,7 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
         )}
         <KeyMenu name={name} pair={pair} readOnly={readOnly} onAction={onAction} onWritten={reload} />
       </div>
-      {tab === 'value' && pair !== undefined && <ValueView key={`${idOf(name)}@${pair.modRevision}`} pair={pair} kind={kind} />}
+      {tab === 'value' && pair !== undefined && <ValueView key={`${jsonBytesMapKey(name)}@${pair.modRevision}`} pair={pair} kind={kind} />}
       {tab === 'history' && <HistoryView name={name} now={pair} readOnly={readOnly} onRestored={reload} />}
       {edited !== undefined && (
         <EditDialog
@@ -128,7 +128,7 @@ export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewPr
 }
 
 interface LoadedKey {
-  readonly found: Answer<'key'> | undefined;
+  readonly found: ConsoleResponse<'key'> | undefined;
   /** Shown instead of the key, until it is loaded again. */
   readonly error: string;
   /** The key is being read again, perhaps after a change of the user's own: until then, nobody knows whether there is news. */
@@ -138,20 +138,20 @@ interface LoadedKey {
    * Resolves to the answer of the last read, which may be under way: its value must neither replace
    * what is being edited, nor be missing there. Undefined if the read fails.
    */
-  readonly newest: () => Promise<Answer<'key'> | undefined>;
+  readonly newest: () => Promise<ConsoleResponse<'key'> | undefined>;
 }
 
 function useKey(name: JsonBytes): LoadedKey {
   /** The last answer, and the round in which it was asked for. */
-  const [read, setRead] = useState<{ readonly found: Answer<'key'>; readonly round: number }>();
+  const [read, setRead] = useState<{ readonly found: ConsoleResponse<'key'>; readonly round: number }>();
   const [error, setError] = useState('');
   const [round, setRound] = useState(0);
-  const reading = useRef<Promise<Answer<'key'>>>(undefined);
+  const reading = useRef<Promise<ConsoleResponse<'key'>>>(undefined);
   // Other effects would run after the next click.
   useLayoutEffect(() => {
     const stop = new AbortController();
     setError('');
-    reading.current = ask('key', { key: name }, stop.signal);
+    reading.current = callConsoleApi('key', { key: name }, stop.signal);
     reading.current.then(
       (answer) => setRead({ found: answer, round }),
       (problem: Error) => {
@@ -159,15 +159,15 @@ function useKey(name: JsonBytes): LoadedKey {
       },
     );
     return () => stop.abort();
-  }, [idOf(name), round]);
-  const newest = async (): Promise<Answer<'key'> | undefined> => reading.current?.catch(() => undefined);
+  }, [jsonBytesMapKey(name), round]);
+  const newest = async (): Promise<ConsoleResponse<'key'> | undefined> => reading.current?.catch(() => undefined);
   return { found: read?.found, error, isReading: read?.round !== round, reload: () => setRound((n) => n + 1), newest };
 }
 
 /** Returns why an editor could not preserve the value; undefined if it can. */
-function whyNotEditable({ value }: Pair): string | undefined {
+function whyNotEditable({ value }: JsonKeyValue): string | undefined {
   if (typeof value !== 'string' || value.includes('\0')) return t.key.binary;
-  return lineEnds(value) === 'mixed' ? t.key.lineEnds : undefined;
+  return detectLineEndings(value) === 'mixed' ? t.key.lineEnds : undefined;
 }
 
 /** The tabs. The arrow keys change the open one, as screen readers tell their users. */
@@ -201,9 +201,9 @@ function Heading({ name }: { name: JsonBytes }): JSX.Element {
   return (
     <header>
       <h1 class="mono">
-        <Bytes value={name} />
+        <EscapedBytes value={name} />
       </h1>
-      <CopyButton text={typeof name === 'string' ? name : plainText(name)} />
+      <CopyButton text={typeof name === 'string' ? name : toDisplayString(name)} />
     </header>
   );
 }
@@ -222,10 +222,10 @@ function CopyButton({ text }: { text: string }): JSX.Element {
   );
 }
 
-function Facts({ pair, ttl }: { pair: Pair; ttl: number | undefined }): JSX.Element {
+function KeyMetadataList({ pair, ttl }: { pair: JsonKeyValue; ttl: number | undefined }): JSX.Element {
   return (
     <p class="facts">
-      <span>{sizeText(pair.size)}</span>
+      <span>{formatByteSize(pair.size)}</span>
       <span>{t.key.version(pair.version)}</span>
       <span>{t.key.modified(pair.modRevision)}</span>
       <span>{t.key.created(pair.createRevision)}</span>
@@ -236,9 +236,9 @@ function Facts({ pair, ttl }: { pair: Pair; ttl: number | undefined }): JSX.Elem
 
 /** Counts a lease down, and reads its time again now and then, since it may be renewed. */
 function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): JSX.Element {
-  const now = useSeconds();
-  const { value, error } = usePolled(async (signal) => {
-    const { ttl: rest } = await ask('left', { lease }, signal);
+  const now = useClockSeconds();
+  const { value, error } = usePolling(async (signal) => {
+    const { ttl: rest } = await callConsoleApi('left', { lease }, signal);
     return { ttl: rest, at: performance.now() / 1000 };
   }, leaseMs);
   const left = value?.ttl ?? ttl;
@@ -257,5 +257,5 @@ function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): 
  */
 function leaseText(left: number, since: number, isAway: boolean): string {
   if (left < 0) return t.key.expired;
-  return isAway ? t.key.unknownTime : t.key.expires(timeText(left - since));
+  return isAway ? t.key.unknownTime : t.key.expires(formatSecondsAsDuration(left - since));
 }

@@ -1,52 +1,52 @@
 /** Shows folders or search results on one side, and the chosen key on the other. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { JsonBytes, Me, SearchQuery, Seen } from '../protocol.ts';
-import { type Action, folderOf, useActions } from './actions.tsx';
-import { idOf, sameBytes } from './bytes.ts';
-import type { Feed } from './feed.ts';
-import { chosenSeparator } from './separator.ts';
-import { JumpDialog } from './jump-dialog.tsx';
-import { KeyView, type KeyViewProps, type SeenChange } from './key-view.tsx';
+import type { JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../protocol.ts';
+import { type KeyAction, parentKeyPrefix, useKeyActions } from './actions.tsx';
+import { jsonBytesMapKey, jsonBytesEqual } from './bytes.ts';
+import type { ChangeFeedClient } from './feed.ts';
+import { storedKeySeparator } from './separator.ts';
+import { JumpToKeyDialog } from './jump-dialog.tsx';
+import { KeyView, type KeyViewProps, type LatestKeyChange } from './key-view.tsx';
 import { useShortcuts } from './parts.tsx';
-import type { Deletion } from './remove-dialog.tsx';
-import { RowMenu, type RowMenuProps } from './row-menu.tsx';
+import type { UndoableDeletion } from './remove-dialog.tsx';
+import { TreeRowMenu, type TreeRowMenuProps } from './row-menu.tsx';
 import { SearchForm, SearchView } from './search-view.tsx';
 import { SelectionBar } from './selection-bar.tsx';
-import { useSelection } from './selection.ts';
-import { answered, ask } from './server.ts';
+import { useTreeSelection } from './selection.ts';
+import { prefetchedResponse, callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
-import { TreeModel, type TreeSource } from './tree-model.ts';
-import { isWithin, rangeOf, type TreeNode } from './tree-node.ts';
+import { KeyTreeModel, type KeyTreeDataSource } from './tree-model.ts';
+import { isKeyInJsonRange, treeNodeRange, type KeyTreeNode } from './tree-node.ts';
 import { TreeView } from './tree-view.tsx';
 
 export interface KeysViewProps {
-  readonly me: Me;
-  readonly feed: Feed;
+  readonly me: CurrentUserInfo;
+  readonly feed: ChangeFeedClient;
   readonly chosen: JsonBytes | undefined;
   readonly onChoose: (key: JsonBytes | undefined) => void;
-  readonly onDeleted: (deletion: Deletion) => void;
+  readonly onDeleted: (deletion: UndoableDeletion) => void;
 }
 
 export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProps): JSX.Element {
   const tree = useTree(me, feed);
   const writes = me.writable.length > 0;
-  const selection = useSelection(tree.model);
+  const selection = useTreeSelection(tree.model);
   const [search, setSearch] = useState<{ readonly id: number; readonly query: SearchQuery }>();
-  const [menu, setMenu] = useState<Pick<RowMenuProps, 'node' | 'place'>>();
-  const [jumping, setJumping] = useState<TreeNode>();
+  const [menu, setMenu] = useState<Pick<TreeRowMenuProps, 'node' | 'place'>>();
+  const [jumping, setJumping] = useState<KeyTreeNode>();
   const look = (query: SearchQuery): void => setSearch({ id: Date.now(), query });
   const onDone = (): void => {
     selection.clear();
     // Finds may have been deleted or renamed.
     if (search !== undefined) look(search.query);
   };
-  const shown = useRef<Seen>(undefined);
-  const { start: begin, dialog } = useActions({ chosen, onChoose, onDone, onDeleted });
+  const shown = useRef<DisplayedKeyRevision>(undefined);
+  const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
   // If the value of a key is shown, a newer value is not deleted, wherever the deletion began.
-  const start = (action: Action): void =>
+  const start = (action: KeyAction): void =>
     begin(action.what === 'delete' && shown.current !== undefined ? { ...action, seen: [...(action.seen ?? []), shown.current] } : action);
-  const create = (): void => start({ what: 'create', prefix: folderOf(chosen, tree.model.separator) });
+  const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen, tree.model.separator) });
   useShortcuts((event) => {
     if (event.key !== 'n' || !writes || event.ctrlKey || event.metaKey) return;
     event.preventDefault();
@@ -72,7 +72,7 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
               {selection.nodes.length === 0 ? (
                 <TreeBar tree={tree} onCreate={!writes ? undefined : create} />
               ) : (
-                <SelectionBar ranges={selection.nodes.map(rangeOf)} onAction={!writes ? undefined : start} onClear={selection.clear} />
+                <SelectionBar ranges={selection.nodes.map(treeNodeRange)} onAction={!writes ? undefined : start} onClear={selection.clear} />
               )}
             </div>
             <TreeView
@@ -96,10 +96,10 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
         />
       </div>
       {menu !== undefined && (
-        <RowMenu {...menu} onAction={!writes ? undefined : start} onJump={setJumping} onClose={() => setMenu(undefined)} />
+        <TreeRowMenu {...menu} onAction={!writes ? undefined : start} onJump={setJumping} onClose={() => setMenu(undefined)} />
       )}
       {jumping !== undefined && (
-        <JumpDialog
+        <JumpToKeyDialog
           prefix={tree.model.prefixOf(jumping)}
           onClose={(key) => {
             setJumping(undefined);
@@ -113,31 +113,31 @@ export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProp
 }
 
 /** Whether the visitor's roles allow to write this key. */
-function mayWrite({ writable }: Me, key: JsonBytes | undefined): boolean {
-  return key !== undefined && writable.some((range) => (range.single === true ? sameBytes(range.start, key) : isWithin(key, range)));
+function mayWrite({ writable }: CurrentUserInfo, key: JsonBytes | undefined): boolean {
+  return key !== undefined && writable.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)));
 }
 
 interface Tree {
-  readonly model: TreeModel;
+  readonly model: KeyTreeModel;
   readonly reload: () => void;
   readonly setSeparator: (separator: string) => void;
 }
 
-const treeSource: TreeSource = {
-  folder: (question) => answered('folder', question) ?? ask('folder', question),
-  counts: (question) => ask('counts', question),
+const treeSource: KeyTreeDataSource = {
+  folder: (question) => prefetchedResponse('folder', question) ?? callConsoleApi('folder', question),
+  counts: (question) => callConsoleApi('counts', question),
   beforeDrawing: (step) => void requestAnimationFrame(step),
   now: () => performance.now(),
 };
 
 /** The tree of all keys that the user may read. It follows the changes in the store. */
-function useTree(me: Me, feed: Feed): Tree {
-  const [separator, setSeparator] = useState(chosenSeparator);
+function useTree(me: CurrentUserInfo, feed: ChangeFeedClient): Tree {
+  const [separator, setSeparator] = useState(storedKeySeparator);
   const [round, setRound] = useState(0);
-  const model = useMemo(() => new TreeModel(me, separator, treeSource), [JSON.stringify(me.roots), separator, round]);
+  const model = useMemo(() => new KeyTreeModel(me, separator, treeSource), [JSON.stringify(me.roots), separator, round]);
   // Listen before any other event can arrive: the answers that the model waits for do not contain
   // later changes.
-  useLayoutEffect(() => feed.listen((line) => model.hear(line)), [model, feed]);
+  useLayoutEffect(() => feed.listen((line) => model.applyFeedMessage(line)), [model, feed]);
   return { model, reload: () => setRound((n) => n + 1), setSeparator };
 }
 
@@ -173,21 +173,21 @@ function TreeBar({ tree, onCreate }: { tree: Tree; onCreate: (() => void) | unde
 interface ChosenKeyProps {
   readonly chosen: JsonBytes | undefined;
   readonly readOnly: boolean;
-  readonly feed: Feed;
-  readonly onAction: (action: Action) => void;
+  readonly feed: ChangeFeedClient;
+  readonly onAction: (action: KeyAction) => void;
   readonly onShown: KeyViewProps['onShown'];
   readonly onLeave: () => void;
 }
 
 function ChosenKey({ chosen, readOnly, feed, onAction, onShown, onLeave }: ChosenKeyProps): JSX.Element {
-  const change = useChange(chosen, feed);
+  const change = useLatestKeyChange(chosen, feed);
   if (chosen === undefined) return <p class="quiet centre">{t.key.none}</p>;
   return (
     <>
       <button type="button" class="back" onClick={onLeave}>
         ← {t.views.keys}
       </button>
-      <KeyView key={idOf(chosen)} name={chosen} readOnly={readOnly} change={change} onAction={onAction} onShown={onShown} />
+      <KeyView key={jsonBytesMapKey(chosen)} name={chosen} readOnly={readOnly} change={change} onAction={onAction} onShown={onShown} />
     </>
   );
 }
@@ -196,14 +196,14 @@ function ChosenKey({ chosen, readOnly, feed, onAction, onShown, onLeave }: Chose
  * Returns the newest change of the chosen key. The key is in the feed's focus, so that no flood of
  * other changes hides it.
  */
-function useChange(chosen: JsonBytes | undefined, feed: Feed): SeenChange | undefined {
-  const [seen, setSeen] = useState<SeenChange & { readonly id: string }>();
-  const chosenId = chosen === undefined ? '' : idOf(chosen);
+function useLatestKeyChange(chosen: JsonBytes | undefined, feed: ChangeFeedClient): LatestKeyChange | undefined {
+  const [seen, setSeen] = useState<LatestKeyChange & { readonly id: string }>();
+  const chosenId = chosen === undefined ? '' : jsonBytesMapKey(chosen);
   useEffect(() => {
     if (chosen === undefined) return undefined;
     feed.look({ range: { start: chosen, single: true }, text: '' });
     const stop = feed.listen(({ focused, opened, revision: now }) => {
-      const own = (focused?.changes ?? []).filter(({ key }) => idOf(key) === chosenId).sort((a, b) => a.revision - b.revision);
+      const own = (focused?.changes ?? []).filter(({ key }) => jsonBytesMapKey(key) === chosenId).sort((a, b) => a.revision - b.revision);
       const last = own.at(-1);
       if (last === undefined) return;
       setSeen({ id: chosenId, revision: last.revision, deleted: last.type === 'delete', lastAt: opened === true ? now : undefined });

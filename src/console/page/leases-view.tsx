@@ -1,23 +1,23 @@
 /** Shows leases, and who holds locks or waits for them. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Answer, JsonBytes, Me } from '../protocol.ts';
-import { idOf, timeText } from './bytes.ts';
-import { Names } from './names.tsx';
-import { Bytes, Confirm, Failed, usePolled, useSeconds } from './parts.tsx';
-import { ask } from './server.ts';
+import type { ConsoleResponse, JsonBytes, CurrentUserInfo } from '../protocol.ts';
+import { jsonBytesMapKey, formatSecondsAsDuration } from './bytes.ts';
+import { KeyNameList } from './names.tsx';
+import { EscapedBytes, ConfirmDialog, ErrorNotice, usePolling, useClockSeconds } from './parts.tsx';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
-const everyMs = 3_000;
+const pollMs = 3_000;
 /** Each lease in an answer costs a call. This many calls per second do not burden a cluster. */
-const callsASecond = 20;
-const everyFor = (calls: number): number => Math.max(everyMs, (1000 * calls) / callsASecond);
+const callsPerSecond = 20;
+const pollIntervalMs = (calls: number): number => Math.max(pollMs, (1000 * calls) / callsPerSecond);
 
-type Lock = Answer<'locks'>['locks'][number];
-type Lease = Answer<'leases'>['leases'][number];
+type Lock = ConsoleResponse<'locks'>['locks'][number];
+type Lease = ConsoleResponse<'leases'>['leases'][number];
 type OnChoose = (key: JsonBytes) => void;
 
-export function LeasesView({ me, onChoose }: { me: Me; onChoose: OnChoose }): JSX.Element {
+export function LeasesView({ me, onChoose }: { me: CurrentUserInfo; onChoose: OnChoose }): JSX.Element {
   return (
     <div class="page">
       <Locks onChoose={onChoose} />
@@ -26,17 +26,17 @@ export function LeasesView({ me, onChoose }: { me: Me; onChoose: OnChoose }): JS
   );
 }
 
-const lockPause = (value: Answer<'locks'> | undefined): number => everyFor(value?.looked ?? 0);
+const lockPause = (value: ConsoleResponse<'locks'> | undefined): number => pollIntervalMs(value?.looked ?? 0);
 
 function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
-  const { value, error, reload } = usePolled((signal) => ask('locks', {}, signal), lockPause);
+  const { value, error, reload } = usePolling((signal) => callConsoleApi('locks', {}, signal), lockPause);
   return (
     <>
       <h2>{t.leases.locks}</h2>
-      {error !== undefined && <Failed error={error} denied={t.leases.denied} onAgain={reload} />}
+      {error !== undefined && <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />}
       {value?.locks.length === 0 && <p class="quiet">{t.leases.noLocks}</p>}
       {value !== undefined && value.looked < value.leases && <p class="quiet">{t.leases.looked(value.looked, value.leases)}</p>}
-      {lockPause(value) > everyMs && (
+      {lockPause(value) > pollMs && (
         <p class="quiet">
           {t.leases.every(Math.round(lockPause(value) / 1000))}{' '}
           <button type="button" onClick={reload}>
@@ -46,7 +46,7 @@ function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
       )}
       <ul class="cards">
         {value?.locks.map((lock) => (
-          <LockCard key={idOf(lock.name)} lock={lock} onChoose={onChoose} />
+          <LockCard key={jsonBytesMapKey(lock.name)} lock={lock} onChoose={onChoose} />
         ))}
       </ul>
     </>
@@ -58,14 +58,14 @@ function LockCard({ lock: { name, holders }, onChoose }: { lock: Lock; onChoose:
   return (
     <li>
       <h3 class="mono">
-        <Bytes value={name} />
+        <EscapedBytes value={name} />
       </h3>
       {holder !== undefined && (
         <p>
           {t.leases.holder}: <KeyLink name={holder.key} onChoose={onChoose} />{' '}
           {holder.value !== '' && (
             <span class="mono">
-              <Bytes value={holder.value} />
+              <EscapedBytes value={holder.value} />
             </span>
           )}
         </p>
@@ -78,26 +78,26 @@ function LockCard({ lock: { name, holders }, onChoose }: { lock: Lock; onChoose:
 function KeyLink({ name, onChoose }: { name: JsonBytes; onChoose: OnChoose }): JSX.Element {
   return (
     <button type="button" class="link mono" onClick={() => onChoose(name)}>
-      <Bytes value={name} />
+      <EscapedBytes value={name} />
     </button>
   );
 }
 
 function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose }): JSX.Element {
   const [after, setAfter] = useState<string>();
-  const { value, error, reload } = usePolled(
-    async (signal) => ({ ...(await ask('leases', { after }, signal)), at: performance.now() / 1000 }),
-    (found) => everyFor(found?.leases.length ?? 0),
+  const { value, error, reload } = usePolling(
+    async (signal) => ({ ...(await callConsoleApi('leases', { after }, signal)), at: performance.now() / 1000 }),
+    (found) => pollIntervalMs(found?.leases.length ?? 0),
     after,
   );
   const [revoking, setRevoking] = useState<Lease>();
-  const now = useSeconds();
+  const now = useClockSeconds();
   // Leases do not end while the cluster has no leader, and nobody knows how they were renewed.
   const age = error === undefined ? Math.max(0, now - (value?.at ?? 0)) : undefined;
   return (
     <>
       <h2>{t.leases.title}</h2>
-      {error !== undefined && <Failed error={error} denied={t.leases.denied} onAgain={reload} />}
+      {error !== undefined && <ErrorNotice error={error} denied={t.leases.denied} onAgain={reload} />}
       {value === undefined ? null : value.total === 0 ? (
         <p class="quiet">{t.leases.none}</p>
       ) : (
@@ -160,12 +160,12 @@ function LeaseRow({ lease, age, onChoose, onRevoke }: LeaseRowProps): JSX.Elemen
     <tr>
       <td class="mono">{lease.id}</td>
       <td>
-        {lease.ttl < 0 ? t.key.expired : age === undefined ? t.leases.unknown : timeText(lease.ttl - age)}{' '}
-        <span class="quiet">{t.leases.of(timeText(lease.granted))}</span>
+        {lease.ttl < 0 ? t.key.expired : age === undefined ? t.leases.unknown : formatSecondsAsDuration(lease.ttl - age)}{' '}
+        <span class="quiet">{t.leases.of(formatSecondsAsDuration(lease.granted))}</span>
       </td>
       <td>
         {lease.keys.map((key) => (
-          <div key={idOf(key)}>
+          <div key={jsonBytesMapKey(key)}>
             <KeyLink name={key} onChoose={onChoose} />
           </div>
         ))}
@@ -184,15 +184,15 @@ function LeaseRow({ lease, age, onChoose, onRevoke }: LeaseRowProps): JSX.Elemen
 
 function RevokeDialog({ lease: { id, keys, keyCount }, onClose }: { lease: Lease; onClose: () => void }): JSX.Element {
   return (
-    <Confirm
+    <ConfirmDialog
       title={`${t.leases.revoke}: ${id}`}
       about={t.operations['revoke-lease'].about}
       button={t.leases.revoke}
       danger
-      run={async (gone) => (await ask('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, gone)).text}
+      run={async (gone) => (await callConsoleApi('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, gone)).text}
       onClose={onClose}
     >
-      {keyCount > 0 && <Names keys={keys} total={keyCount} />}
-    </Confirm>
+      {keyCount > 0 && <KeyNameList keys={keys} total={keyCount} />}
+    </ConfirmDialog>
   );
 }

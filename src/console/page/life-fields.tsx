@@ -1,16 +1,16 @@
 /** Asks how long a new key is kept: until it is deleted, for a time, or as long as a lease. */
 import type { JSX } from 'preact';
-import type { Ask } from '../protocol.ts';
+import type { ConsoleParams } from '../protocol.ts';
 import { t } from './texts.ts';
 
-export interface Life {
+export interface KeyExpiry {
   readonly kind: keyof typeof t.life.kinds;
   /** Seconds or the id of a lease, as typed. */
   readonly text: string;
 }
 
 /** @throws Error if the text is neither a time nor a lease */
-export function lifeOf({ kind, text }: Life): Pick<Ask<'save'>, 'ttl' | 'lease'> {
+export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> {
   if (kind === 'ever') return { lease: '0' };
   if (kind === 'lease') {
     if (!/^[0-9a-f]{1,16}$/i.test(text.trim())) throw new Error(t.life.noLease);
@@ -21,12 +21,12 @@ export function lifeOf({ kind, text }: Life): Pick<Ask<'save'>, 'ttl' | 'lease'>
   return { ttl };
 }
 
-export function LifeFields({ life, onChange }: { life: Life; onChange: (life: Life) => void }): JSX.Element {
+export function KeyExpiryFields({ life, onChange }: { life: KeyExpiry; onChange: (life: KeyExpiry) => void }): JSX.Element {
   return (
     <>
       <label class="inline">
         {t.life.label}{' '}
-        <select value={life.kind} onChange={(event) => onChange({ kind: event.currentTarget.value as Life['kind'], text: '' })}>
+        <select value={life.kind} onChange={(event) => onChange({ kind: event.currentTarget.value as KeyExpiry['kind'], text: '' })}>
           {Object.entries(t.life.kinds).map(([id, label]) => (
             <option key={id} value={id}>
               {label}

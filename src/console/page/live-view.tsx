@@ -2,10 +2,10 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
-import { sizeText } from './bytes.ts';
-import { type ChangeLog, type Filter, focusOf, type Group, type Heard } from './change-log.ts';
-import type { Feed } from './feed.ts';
-import { Bytes } from './parts.tsx';
+import { formatByteSize } from './bytes.ts';
+import { type RecentChangeLog, type ChangeFilter, filterToFeedFocus, type ChangeGroup, type ReceivedChange } from './change-log.ts';
+import type { ChangeFeedClient } from './feed.ts';
+import { EscapedBytes } from './parts.tsx';
 import { t } from './texts.ts';
 
 /** The list is drawn this often while changes come, ms. */
@@ -13,13 +13,13 @@ const drawMs = 1_000;
 
 type OnChoose = (key: JsonBytes) => void;
 
-export function LiveView({ feed, log, onChoose }: { feed: Feed; log: ChangeLog; onChoose: OnChoose }): JSX.Element {
+export function LiveChangesView({ feed, log, onChoose }: { feed: ChangeFeedClient; log: RecentChangeLog; onChoose: OnChoose }): JSX.Element {
   const [filter, setFilter] = useState(log.filter);
   const [paused, setPaused] = useState(false);
   const { groups, rate, draw } = useRecent(log, paused);
-  useEffect(() => feed.look(focusOf(filter)), [feed, filter]);
+  useEffect(() => feed.look(filterToFeedFocus(filter)), [feed, filter]);
   useEffect(() => () => feed.look(undefined), [feed]);
-  const choose = (next: Filter): void => {
+  const choose = (next: ChangeFilter): void => {
     log.filter = next;
     setFilter(next);
     draw();
@@ -38,7 +38,7 @@ export function LiveView({ feed, log, onChoose }: { feed: Feed; log: ChangeLog; 
 }
 
 interface Recent {
-  readonly groups: readonly Group[];
+  readonly groups: readonly ChangeGroup[];
   /** Changes per second, including those that are not shown. */
   readonly rate: number;
 }
@@ -47,7 +47,7 @@ interface Recent {
  * Returns the collected changes, updated now and then. During a pause, the list does not change;
  * afterwards it shows what came meanwhile.
  */
-function useRecent(log: ChangeLog, paused: boolean): Recent & { readonly draw: () => void } {
+function useRecent(log: RecentChangeLog, paused: boolean): Recent & { readonly draw: () => void } {
   const [recent, setRecent] = useState<Recent>({ groups: log.groups, rate: 0 });
   const isPaused = useRef(paused);
   isPaused.current = paused;
@@ -70,8 +70,8 @@ function useRecent(log: ChangeLog, paused: boolean): Recent & { readonly draw: (
 }
 
 interface FilterBarProps {
-  readonly filter: Filter;
-  readonly onChange: (filter: Filter) => void;
+  readonly filter: ChangeFilter;
+  readonly onChange: (filter: ChangeFilter) => void;
   readonly paused: boolean;
   readonly onPause: (paused: boolean) => void;
   readonly rate: number;
@@ -106,7 +106,7 @@ function FilterBar({ filter, onChange, paused, onPause, rate }: FilterBarProps):
  * Draws the lines of a group only once, since the list may have thousands of lines when others
  * come.
  */
-function GroupLines({ group, onChoose }: { group: Group; onChoose: OnChoose }): JSX.Element {
+function GroupLines({ group, onChoose }: { group: ChangeGroup; onChoose: OnChoose }): JSX.Element {
   return useMemo(
     () => (
       <>
@@ -120,18 +120,18 @@ function GroupLines({ group, onChoose }: { group: Group; onChoose: OnChoose }): 
   );
 }
 
-function ChangeLine({ heard: { at, change }, onChoose }: { heard: Heard; onChoose: OnChoose }): JSX.Element {
+function ChangeLine({ heard: { at, change }, onChoose }: { heard: ReceivedChange; onChoose: OnChoose }): JSX.Element {
   return (
     <li class={change.type}>
       <time class="quiet">{at.toTimeString().slice(0, 8)}</time>
       <span class="revision">{change.revision}</span>
       <span class="type">{change.type === 'put' ? t.history.put : t.history.delete}</span>
       <button type="button" class="link mono" onClick={() => onChoose(change.key)}>
-        <Bytes value={change.key} />
+        <EscapedBytes value={change.key} />
       </button>
       {change.type === 'put' && (
         <span class="preview mono">
-          <Bytes value={change.preview} /> <span class="quiet">{sizeText(change.size)}</span>
+          <EscapedBytes value={change.preview} /> <span class="quiet">{formatByteSize(change.size)}</span>
         </span>
       )}
     </li>

@@ -3,10 +3,10 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Notice } from './parts.tsx';
 import { login } from './server.ts';
-import { followLogins } from './session.ts';
+import { adoptLoginsFromTabs } from './session.ts';
 import { t } from './texts.ts';
 
-export function Login({ onDone }: { onDone: () => void }): JSX.Element {
+export function LoginPage({ onDone }: { onDone: () => void }): JSX.Element {
   return (
     <main class="login">
       <section>
@@ -22,7 +22,7 @@ export function LoginForm({ onDone }: { onDone: () => void }): JSX.Element {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');
   const [error, setError] = useState('');
-  useEffect(followLogins, []);
+  useEffect(adoptLoginsFromTabs, []);
   const submit = async (): Promise<void> => {
     setError('');
     try {

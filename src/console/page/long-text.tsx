@@ -4,18 +4,18 @@
  */
 import type { JSX, TargetedClipboardEvent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { behindShown } from './bytes.ts';
-import { Bytes, Notice } from './parts.tsx';
+import { sliceByDisplayOffsets } from './bytes.ts';
+import { EscapedBytes, Notice } from './parts.tsx';
 import { t } from './texts.ts';
 
 /** Longest time for adding pieces without a pause, ms. Nobody notices less. */
 const sliceMs = 10;
 /** Pieces of the first drawing. They fill more than a screen. */
-const firstPieces = 3;
+const initialChunks = 3;
 /** Most pieces of a text. Browsers do not show elements that are much higher. */
-const piecesMax = 2_000;
+const chunksMax = 2_000;
 
-interface Made {
+interface RenderedChunks {
   readonly elements: readonly JSX.Element[];
   /** The text of each element. */
   readonly texts: readonly string[];
@@ -25,14 +25,14 @@ interface Made {
 /** Reads the pieces only once: for another text, use another `key`. */
 export function LongText({ pieces }: { pieces: Iterable<string> }): JSX.Element {
   const [source] = useState(() => pieces[Symbol.iterator]());
-  const [made, setMade] = useState(() => makeMore(source, { elements: [], texts: [], done: false }, (count) => count >= firstPieces));
+  const [made, setMade] = useState(() => renderMoreChunks(source, { elements: [], texts: [], done: false }, (count) => count >= initialChunks));
   const { elements, texts, done } = made;
-  const full = elements.length >= piecesMax;
+  const full = elements.length >= chunksMax;
   useEffect(() => {
     if (done || full) return undefined;
     const timer = setTimeout(() => {
       const until = performance.now() + sliceMs;
-      setMade(makeMore(source, made, (count) => count >= piecesMax || performance.now() > until));
+      setMade(renderMoreChunks(source, made, (count) => count >= chunksMax || performance.now() > until));
     });
     return () => clearTimeout(timer);
   }, [elements]);
@@ -46,7 +46,7 @@ export function LongText({ pieces }: { pieces: Iterable<string> }): JSX.Element 
   );
 }
 
-function makeMore(source: Iterator<string>, before: Made, isEnough: (count: number) => boolean): Made {
+function renderMoreChunks(source: Iterator<string>, before: RenderedChunks, isEnough: (count: number) => boolean): RenderedChunks {
   const elements = [...before.elements];
   const texts = [...before.texts];
   do {
@@ -55,7 +55,7 @@ function makeMore(source: Iterator<string>, before: Made, isEnough: (count: numb
     texts.push(value);
     elements.push(
       <div key={elements.length} class="piece" style={{ '--lines': String(value.split('\n').length) }}>
-        <Bytes value={value} lines />
+        <EscapedBytes value={value} lines />
       </div>,
     );
   } while (!isEnough(elements.length));
@@ -74,16 +74,16 @@ function copyExactly(event: TargetedClipboardEvent<HTMLElement>, pieces: readonl
   const { startContainer, startOffset, endContainer, endOffset } = selected;
   for (const [i, element] of [...event.currentTarget.children].entries()) {
     if (!selected.intersectsNode(element)) continue;
-    const from = element.contains(startContainer) ? placeIn(element, startContainer, startOffset) : 0;
-    const to = element.contains(endContainer) ? placeIn(element, endContainer, endOffset) : Infinity;
-    text += behindShown(pieces[i] ?? '', from, to);
+    const from = element.contains(startContainer) ? charOffsetIn(element, startContainer, startOffset) : 0;
+    const to = element.contains(endContainer) ? charOffsetIn(element, endContainer, endOffset) : Infinity;
+    text += sliceByDisplayOffsets(pieces[i] ?? '', from, to);
   }
   event.clipboardData?.setData('text/plain', text);
   event.preventDefault();
 }
 
 /** Counts the characters of an element before a boundary of the selection. */
-function placeIn(element: Node, container: Node, offset: number): number {
+function charOffsetIn(element: Node, container: Node, offset: number): number {
   const before = document.createRange();
   before.selectNodeContents(element);
   before.setEnd(container, offset);

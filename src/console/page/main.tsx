@@ -1,16 +1,16 @@
 import { render } from 'preact';
 import { App } from './app.tsx';
 import { t } from './texts.ts';
-import { startTheme } from './theme.ts';
+import { initTheme } from './theme.ts';
 
 /**
  * The first drawing waits this long for the first answers, ms, so that the page is not drawn empty
  * first.
  */
-const firstAnswersMs = 150;
+const prefetchWaitMs = 150;
 
-startTheme();
+initTheme();
 document.title = t.title;
-void Promise.race([globalThis.firstAnswers, new Promise((resolve) => setTimeout(resolve, firstAnswersMs))]).then(() =>
+void Promise.race([globalThis.firstAnswers, new Promise((resolve) => setTimeout(resolve, prefetchWaitMs))]).then(() =>
   render(<App />, document.body),
 );

@@ -8,7 +8,7 @@ export interface MenuItem {
   readonly run: () => void;
 }
 
-export interface MenuProps {
+export interface ActionMenuProps {
   readonly label: string;
   readonly items: readonly MenuItem[];
   /** In pixels of the window. */
@@ -16,7 +16,7 @@ export interface MenuProps {
   readonly onClose: () => void;
 }
 
-export function Menu({ label, items, place, onClose }: MenuProps): JSX.Element {
+export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): JSX.Element {
   const element = useRef<HTMLDivElement>(null);
   const [opener] = useState(() => document.activeElement);
   const [at, setAt] = useState(place);

@@ -1,9 +1,9 @@
 /** Dialogs for an administrator's operations on the cluster or a member. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { MemberLine, Operation } from '../protocol.ts';
-import { Confirm } from './parts.tsx';
-import { ask, download } from './server.ts';
+import type { MemberOverview, AdminOperation } from '../protocol.ts';
+import { ConfirmDialog } from './parts.tsx';
+import { callConsoleApi, startDownload } from './server.ts';
 import { t } from './texts.ts';
 
 /**
@@ -12,29 +12,29 @@ import { t } from './texts.ts';
  */
 const keptRevisions = 1_000;
 
-export type Action = Exclude<keyof typeof t.operations, 'revoke-lease'>;
+export type AdminOperationKind = Exclude<keyof typeof t.operations, 'revoke-lease'>;
 
 /** The chosen operation, and the member that it concerns. */
-export interface Chosen {
-  readonly what: Action;
-  readonly member?: MemberLine | undefined;
+export interface SelectedAdminOperation {
+  readonly what: AdminOperationKind;
+  readonly member?: MemberOverview | undefined;
 }
 
 const dangerous: ReadonlySet<string> = new Set(['remove-member', 'compact', 'disarm-corrupt']);
 
-export function OperationDialog({ chosen, revision, onClose }: { chosen: Chosen; revision: number; onClose: () => void }): JSX.Element {
+export function AdminOperationDialog({ chosen, revision, onClose }: { chosen: SelectedAdminOperation; revision: number; onClose: () => void }): JSX.Element {
   const { what, member } = chosen;
   const { label, about } = t.operations[what];
   const [text, setText] = useState(what === 'compact' && revision > keptRevisions ? String(revision - keptRevisions) : '');
   const [learner, setLearner] = useState(true);
   const run = async (gone: AbortSignal): Promise<string | undefined> => {
     const id = member?.id ?? '';
-    if (what !== 'snapshot') return (await ask('operate', operationOf(what, id, { text, learner }), gone)).text;
-    await download({ what, member: id });
+    if (what !== 'snapshot') return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), gone)).text;
+    await startDownload({ what, member: id });
     return undefined;
   };
   return (
-    <Confirm
+    <ConfirmDialog
       title={member === undefined ? label : `${label}: ${member.name || member.id}`}
       about={about}
       button={label}
@@ -65,17 +65,17 @@ export function OperationDialog({ chosen, revision, onClose }: { chosen: Chosen;
           </label>
         </>
       )}
-    </Confirm>
+    </ConfirmDialog>
   );
 }
 
 /** The contents of the dialog's fields, if it has any. */
-interface Filled {
+interface FormValues {
   readonly text: string;
   readonly learner: boolean;
 }
 
-function operationOf(what: Exclude<Action, 'snapshot'>, member: string, { text, learner }: Filled): Operation {
+function buildOperation(what: Exclude<AdminOperationKind, 'snapshot'>, member: string, { text, learner }: FormValues): AdminOperation {
   switch (what) {
     case 'compact':
       return { what, revision: Number(text) };

@@ -2,14 +2,14 @@
 import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
-import { shown } from './bytes.ts';
+import { toDisplaySegments } from './bytes.ts';
 import { t } from './texts.ts';
 
 /** Shows bytes as text. No character in them hides or reverses the text around them. */
-export function Bytes({ value, lines }: { value: JsonBytes; lines?: boolean }): JSX.Element {
+export function EscapedBytes({ value, lines }: { value: JsonBytes; lines?: boolean }): JSX.Element {
   return (
     <bdi>
-      {shown(value, lines).map((part, i) =>
+      {toDisplaySegments(value, lines).map((part, i) =>
         part.escape ? (
           <span key={i} class="escape">
             {part.text}
@@ -31,7 +31,7 @@ export function Notice({ kind = 'info', children }: { kind?: 'info' | 'good' | '
 }
 
 /** Says why something cannot be shown. If the user lacks rights, `denied` says which. */
-export function Failed(props: {
+export function ErrorNotice(props: {
   error: Error & { readonly reason?: string | undefined };
   denied: string;
   onAgain: () => void;
@@ -121,14 +121,14 @@ function Opener({ dialog }: { dialog: RefObject<HTMLDialogElement | null> }): nu
  * Returns a signal that is aborted when the component goes. A question that waits for a login is not
  * asked any more when its dialog was closed.
  */
-export function useGone(): AbortSignal {
+export function useUnmountSignal(): AbortSignal {
   const [gone] = useState(() => new AbortController());
   useEffect(() => () => gone.abort(), []);
   return gone.signal;
 }
 
 /** Asks for confirmation, runs the action, and shows its result. */
-export function Confirm(props: {
+export function ConfirmDialog(props: {
   title: string;
   about: string;
   button: string;
@@ -139,7 +139,7 @@ export function Confirm(props: {
   onClose: (done: boolean) => void;
 }): JSX.Element {
   const [state, setState] = useState<{ busy?: boolean; error?: string; told?: string }>({});
-  const gone = useGone();
+  const gone = useUnmountSignal();
   const run = async (): Promise<void> => {
     setState({ busy: true });
     try {
@@ -186,7 +186,7 @@ export function Confirm(props: {
  * answer.
  * @param about  when it changes, the question is repeated at once
  */
-export function usePolled<T>(
+export function usePolling<T>(
   load: (signal: AbortSignal) => Promise<T>,
   every: number | ((value: T | undefined) => number),
   about?: string | number,
@@ -223,7 +223,7 @@ export function usePolled<T>(
 }
 
 /** Returns the time in seconds, updated each second, for countdowns. */
-export function useSeconds(): number {
+export function useClockSeconds(): number {
   const [now, setNow] = useState(() => performance.now());
   useEffect(() => {
     const timer = setInterval(() => setNow(performance.now()), 1000);

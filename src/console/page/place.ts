@@ -1,15 +1,15 @@
 /** Keeps the open view and key in the page's address, for links, reloads, back and forward. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
-import { fromBytes, toBase64, toBytes } from './bytes.ts';
-import { secretHash } from './session.ts';
+import { encodeJsonBytes, toBase64, decodeJsonBytes } from './bytes.ts';
+import { tokenUrlHashPattern } from './session.ts';
 import { t } from './texts.ts';
 
-export type View = keyof typeof t.views;
-export const views = Object.keys(t.views) as View[];
+export type ViewName = keyof typeof t.views;
+export const viewNames = Object.keys(t.views) as ViewName[];
 
-export interface Place {
-  readonly view: View;
+export interface PageRoute {
+  readonly view: ViewName;
   readonly key: JsonBytes | undefined;
 }
 
@@ -17,11 +17,11 @@ export interface Place {
  * Reads an address such as `#keys/config%2Fapp`. Keys that are not text follow a second slash, in
  * base64. Addresses written by hand may lack escapes.
  */
-export function placeOf(hash: string): Place {
+export function parseRouteHash(hash: string): PageRoute {
   const [, view = '', text = ''] = /^#([^/]*)\/?(.*)$/s.exec(hash) ?? [];
   const [, base64] = /^\/([^/]+)$/.exec(text) ?? [];
-  const key = (base64 === undefined ? undefined : bytesIn(unescaped(base64))) ?? unescaped(text);
-  return { view: views.includes(view as View) ? (view as View) : 'keys', key: key === '' ? undefined : key };
+  const key = (base64 === undefined ? undefined : decodeBinaryKey(unescaped(base64))) ?? unescaped(text);
+  return { view: viewNames.includes(view as ViewName) ? (view as ViewName) : 'keys', key: key === '' ? undefined : key };
 }
 
 function unescaped(text: string): string {
@@ -36,19 +36,19 @@ function unescaped(text: string): string {
  * Decodes base64. Returns undefined for other texts, and for bytes that are text, since the address
  * would contain that text itself.
  */
-function bytesIn(base64: string): JsonBytes | undefined {
+function decodeBinaryKey(base64: string): JsonBytes | undefined {
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64) || base64.length % 4 !== 0) return undefined;
-  const bytes = fromBytes(toBytes({ base64 }));
+  const bytes = encodeJsonBytes(decodeJsonBytes({ base64 }));
   return typeof bytes === 'string' ? undefined : bytes;
 }
 
-export function hashOf({ view, key }: Place): string {
+export function formatRouteHash({ view, key }: PageRoute): string {
   if (key === undefined) return `#${view}`;
-  return typeof key === 'string' ? `#${view}/${encodeURIComponent(key)}` : `#${view}//${encodeURIComponent(toBase64(toBytes(key)))}`;
+  return typeof key === 'string' ? `#${view}/${encodeURIComponent(key)}` : `#${view}//${encodeURIComponent(toBase64(decodeJsonBytes(key)))}`;
 }
 
 /** Lets the browser ask before it closes the page, as long as something would be lost. */
-export function useUnload(loses: () => boolean): void {
+export function useUnloadWarning(loses: () => boolean): void {
   const latest = useRef(loses);
   latest.current = loses;
   useEffect(() => {
@@ -61,33 +61,33 @@ export function useUnload(loses: () => boolean): void {
 }
 
 /** The open dialogs that a step back might have to spare. */
-const stays = new Set<{ readonly current: () => boolean }>();
+const navigationGuards = new Set<{ readonly current: () => boolean }>();
 
 /**
  * Keeps the open view when the user goes back, too.
  * @param mustStay  returns whether something would be lost, and tells the user
  */
-export function useStay(mustStay: () => boolean): void {
-  useUnload(mustStay);
+export function useNavigationGuard(mustStay: () => boolean): void {
+  useUnloadWarning(mustStay);
   const latest = useRef(mustStay);
   latest.current = mustStay;
   useEffect(() => {
-    stays.add(latest);
-    return () => void stays.delete(latest);
+    navigationGuards.add(latest);
+    return () => void navigationGuards.delete(latest);
   }, []);
 }
 
-export function usePlace(): readonly [Place, (place: Place) => void] {
-  const [place, setPlace] = useState(() => placeOf(location.hash));
+export function usePageRoute(): readonly [PageRoute, (place: PageRoute) => void] {
+  const [place, setPlace] = useState(() => parseRouteHash(location.hash));
   const shown = useRef('');
-  shown.current = hashOf(place);
+  shown.current = formatRouteHash(place);
   useEffect(() => {
     const follow = (): void => {
       // An address with a new token does not change the view, in which somebody may be writing.
-      if (secretHash.test(location.hash)) return;
-      const next = placeOf(location.hash);
-      if (hashOf(next) === shown.current) return;
-      if ([...stays].some(({ current }) => current())) history.pushState(null, '', shown.current);
+      if (tokenUrlHashPattern.test(location.hash)) return;
+      const next = parseRouteHash(location.hash);
+      if (formatRouteHash(next) === shown.current) return;
+      if ([...navigationGuards].some(({ current }) => current())) history.pushState(null, '', shown.current);
       else setPlace(next);
     };
     addEventListener('popstate', follow);
@@ -97,9 +97,9 @@ export function usePlace(): readonly [Place, (place: Place) => void] {
       removeEventListener('hashchange', follow);
     };
   }, []);
-  const go = (next: Place): void => {
+  const go = (next: PageRoute): void => {
     // A second click on the same key needs no second step back.
-    if (hashOf(next) !== location.hash) history.pushState(null, '', hashOf(next));
+    if (formatRouteHash(next) !== location.hash) history.pushState(null, '', formatRouteHash(next));
     setPlace(next);
   };
   return [place, go];

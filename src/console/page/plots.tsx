@@ -2,13 +2,13 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type uPlot from 'uplot';
-import type { FigureName, Figures } from '../protocol.ts';
-import { Notice, usePolled } from './parts.tsx';
-import { ask } from './server.ts';
-import { onTheme } from './theme.ts';
-import { grouped, t } from './texts.ts';
+import type { PlotMetricName, MemberMetricsSample } from '../protocol.ts';
+import { Notice, usePolling } from './parts.tsx';
+import { callConsoleApi } from './server.ts';
+import { onThemeChange } from './theme.ts';
+import { formatThousands, t } from './texts.ts';
 
-const everyMs = 2_000;
+const pollMs = 2_000;
 /** Ten minutes. */
 const pointsMax = 300;
 /**
@@ -20,22 +20,22 @@ const slowSyncMs = 10;
 const syncsMin = 10;
 const colours = ['--line-1', '--line-2', '--line-3', '--line-4', '--line-5'];
 
-type Values = Readonly<Record<FigureName, number>>;
+type Values = Readonly<Record<PlotMetricName, number>>;
 type Point = (now: Values, before: Values, seconds: number) => number | null;
 
 const rate =
-  (name: FigureName): Point =>
+  (name: PlotMetricName): Point =>
   (now, before, seconds) =>
     Math.max(0, now[name] - before[name]) / seconds;
 /** The mean duration of the operations between two points, ms; null if there were none. */
 const mean =
-  (sum: FigureName, count: FigureName): Point =>
+  (sum: PlotMetricName, count: PlotMetricName): Point =>
   (now, before) => {
     const n = now[count] - before[count];
     return n <= 0 ? null : (1000 * (now[sum] - before[sum])) / n;
   };
 const megabytes =
-  (name: FigureName): Point =>
+  (name: PlotMetricName): Point =>
   (now) =>
     now[name] / 1e6;
 
@@ -52,22 +52,22 @@ const plots: Readonly<Record<keyof typeof t.plots, Point>> = {
 
 const timeOfDay = (seconds: number): string => new Date(seconds * 1000).toTimeString().slice(0, 8);
 
-type Points = readonly (readonly Figures[])[];
+type Points = readonly (readonly MemberMetricsSample[])[];
 
-export interface Measured {
+export interface MetricsHistory {
   /** The oldest first. */
   readonly points: Points;
   readonly error: Error | undefined;
 }
 
 /** Reads the members' figures while the view is open. */
-export function useFigures(): Measured {
+export function useMetricsHistory(): MetricsHistory {
   const points = useRef<Points>([]);
-  const { error } = usePolled(async (signal) => {
-    const { members } = await ask('figures', {}, signal);
+  const { error } = usePolling(async (signal) => {
+    const { members } = await callConsoleApi('figures', {}, signal);
     points.current = [...points.current, members].slice(-pointsMax);
     return points.current;
-  }, everyMs);
+  }, pollMs);
   return { points: points.current, error };
 }
 
@@ -75,7 +75,7 @@ export function useFigures(): Measured {
  * Finds members whose log was slow to reach the disk in the last minute, with the mean duration,
  * ms.
  */
-export function slowDisks(points: Points): readonly { readonly name: string; readonly ms: number }[] {
+export function findSlowDisks(points: Points): readonly { readonly name: string; readonly ms: number }[] {
   const [first, last] = [points.slice(-slowPoints)[0], points.at(-1)];
   return (last ?? []).flatMap(({ id, name, values }) => {
     const before = first?.find((m) => m.id === id)?.values;
@@ -85,7 +85,7 @@ export function slowDisks(points: Points): readonly { readonly name: string; rea
   });
 }
 
-export function Plots({ points, error }: Measured): JSX.Element {
+export function MetricsPlots({ points, error }: MetricsHistory): JSX.Element {
   const members = points.at(-1);
   if (members === undefined) return error === undefined ? <p class="quiet">{t.loading}</p> : <Notice kind="bad">{error.message}</Notice>;
   if (members.every((m) => m.values === undefined)) return <Notice>{t.cluster.noFigures}</Notice>;
@@ -106,7 +106,7 @@ declare global {
  * Loads the plotter when it is first needed: the browser takes as long to parse it as the rest of
  * the page.
  */
-function plotter(): typeof uPlot {
+function loadPlotter(): typeof uPlot {
   if (globalThis.Plotter === undefined) {
     const script = document.createElement('script');
     script.textContent = document.getElementById('plotter')?.textContent ?? '';
@@ -117,7 +117,7 @@ function plotter(): typeof uPlot {
 
 const colourOf = (member: number): string => colours[member % colours.length] ?? '';
 const valueText = (value: number | null | undefined): string =>
-  value === undefined || value === null ? '–' : value >= 100 ? grouped(Math.round(value)) : value.toFixed(1);
+  value === undefined || value === null ? '–' : value >= 100 ? formatThousands(Math.round(value)) : value.toFixed(1);
 
 function Plot({ name, points }: { name: keyof typeof plots; points: Points }): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
@@ -143,7 +143,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
     const colour = (variable: string) => (): string => style.getPropertyValue(variable);
     const dots = { fill: colour('--paper') };
     const axis = { stroke: colour('--quiet'), grid: { stroke: colour('--border'), width: 1 }, ticks: { show: false } };
-    const made = new (plotter())(
+    const made = new (loadPlotter())(
       {
         width: element.clientWidth,
         height: 140,
@@ -163,7 +163,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
     plot.current = made;
     const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: 140 }));
     observer.observe(element);
-    const ignoreThemes = onTheme(() => made.redraw());
+    const ignoreThemes = onThemeChange(() => made.redraw());
     return () => {
       ignoreThemes();
       observer.disconnect();

@@ -1,24 +1,24 @@
 /** Deletes keys: lists them first, and deletes only those that have not changed since. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Batch, JsonBytes, Root, Seen } from '../protocol.ts';
-import { noteDeletion, progressText, useBatch } from './batch.ts';
-import { plainText } from './bytes.ts';
-import { Names } from './names.tsx';
-import { Dialog, Notice, usePolled } from './parts.tsx';
-import { useStay } from './place.ts';
-import { ask } from './server.ts';
+import type { KeyBatchOperation, JsonBytes, AccessRange, DisplayedKeyRevision } from '../protocol.ts';
+import { rememberDeletionForUndo, formatBatchProgress, useBatchRunner } from './batch.ts';
+import { toDisplayString } from './bytes.ts';
+import { KeyNameList } from './names.tsx';
+import { Dialog, Notice, usePolling } from './parts.tsx';
+import { useNavigationGuard } from './place.ts';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
 /** To delete a folder with more keys, the user has to type its name. */
 const quickMax = 20;
 
 /** A deletion, with everything that is needed to undo it. */
-export interface Deletion {
+export interface UndoableDeletion {
   readonly id: string;
   /** The values that the page showed of these keys. */
-  readonly seen?: readonly Seen[] | undefined;
-  readonly ranges: readonly Root[];
+  readonly seen?: readonly DisplayedKeyRevision[] | undefined;
+  readonly ranges: readonly AccessRange[];
   readonly revision: number;
   readonly done: number;
   /**
@@ -30,22 +30,22 @@ export interface Deletion {
   readonly lostKeys: readonly JsonBytes[];
 }
 
-export interface RemoveProps {
-  readonly ranges: readonly Root[];
+export interface DeleteKeysDialogProps {
+  readonly ranges: readonly AccessRange[];
   /** The values that the page shows of these keys. Newer values are not deleted. */
-  readonly seen?: readonly Seen[] | undefined;
-  readonly onClose: (done: Deletion | undefined) => void;
+  readonly seen?: readonly DisplayedKeyRevision[] | undefined;
+  readonly onClose: (done: UndoableDeletion | undefined) => void;
 }
 
-export function RemoveDialog({ ranges, seen, onClose }: RemoveProps): JSX.Element {
-  const batch: Batch = { what: 'delete', ranges, seen };
-  const { value: plan, error } = usePolled((signal) => ask('plan', batch, signal), 0);
-  const { id, state, error: failure, busy, begun, run } = useBatch();
+export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProps): JSX.Element {
+  const batch: KeyBatchOperation = { what: 'delete', ranges, seen };
+  const { value: plan, error } = usePolling((signal) => callConsoleApi('plan', batch, signal), 0);
+  const { id, state, error: failure, busy, begun, run } = useBatchRunner();
   // Without its dialog, a deletion would stop halfway, and nobody could undo it.
-  useStay(() => begun);
+  useNavigationGuard(() => begun);
   const [typed, setTyped] = useState('');
   const total = plan?.total ?? 0;
-  const word = total > quickMax ? (ranges.length === 1 ? plainText(ranges[0]?.start ?? '') : String(total)) : '';
+  const word = total > quickMax ? (ranges.length === 1 ? toDisplayString(ranges[0]?.start ?? '') : String(total)) : '';
   const isOver = state?.end === true;
   const close = (): void =>
     onClose(
@@ -54,7 +54,7 @@ export function RemoveDialog({ ranges, seen, onClose }: RemoveProps): JSX.Elemen
         : { done: 0, lostKeys: [], ...state, id, seen, ranges, revision: plan.revision },
     );
   const remove = async (): Promise<void> => {
-    noteDeletion(id);
+    rememberDeletionForUndo(id);
     const end = await run({ batch, revision: plan?.revision ?? 0 });
     if (end?.lost === 0) onClose({ ...end, id, seen, ranges, revision: plan?.revision ?? 0 });
   };
@@ -69,7 +69,7 @@ export function RemoveDialog({ ranges, seen, onClose }: RemoveProps): JSX.Elemen
         {plan !== undefined && !isOver && (
           <>
             <p>{t.remove.about(total)}</p>
-            <Names keys={plan.keys} total={total} />
+            <KeyNameList keys={plan.keys} total={total} />
           </>
         )}
         {word !== '' && !isOver && (
@@ -83,7 +83,7 @@ export function RemoveDialog({ ranges, seen, onClose }: RemoveProps): JSX.Elemen
         {isOver && (
           <>
             <Notice kind="bad">{t.remove.left(state.lost)}</Notice>
-            <Names keys={state.lostKeys.slice(0, quickMax)} total={state.lost} />
+            <KeyNameList keys={state.lostKeys.slice(0, quickMax)} total={state.lost} />
           </>
         )}
         <footer>
@@ -92,7 +92,7 @@ export function RemoveDialog({ ranges, seen, onClose }: RemoveProps): JSX.Elemen
           </button>
           {!isOver && (
             <button type="submit" class="danger" disabled={busy || total === 0 || typed !== word}>
-              {busy ? progressText(state, t.batch.progress(state?.done ?? 0, total)) : t.tree.delete}
+              {busy ? formatBatchProgress(state, t.batch.progress(state?.done ?? 0, total)) : t.tree.delete}
             </button>
           )}
         </footer>

@@ -4,20 +4,20 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Ask, JsonBytes, Pair } from '../protocol.ts';
-import { sameBytes } from './bytes.ts';
+import type { ConsoleParams, JsonBytes, JsonKeyValue } from '../protocol.ts';
+import { jsonBytesEqual } from './bytes.ts';
 import { DiffView } from './diff-view.tsx';
-import { Notice, useGone } from './parts.tsx';
-import { ask, Refused } from './server.ts';
+import { Notice, useUnmountSignal } from './parts.tsx';
+import { callConsoleApi, ConsoleRequestError } from './server.ts';
 import { t } from './texts.ts';
 
-export interface ReviewProps {
+export interface WriteReviewProps {
   readonly name: JsonBytes;
   /** The pair that the user saw; undefined if there was none. */
-  readonly seen: Pair | undefined;
+  readonly seen: JsonKeyValue | undefined;
   readonly value: JsonBytes;
   /** How long a new key is kept, even if somebody else has made it meanwhile. */
-  readonly life?: Pick<Ask<'save'>, 'ttl' | 'lease'> | undefined;
+  readonly life?: Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> | undefined;
   /** The page may show an old value: read the current one first. */
   readonly stale?: boolean;
   readonly onBack?: () => void;
@@ -28,15 +28,15 @@ export interface ReviewProps {
 }
 
 /** The current pair, after somebody else has written the key. */
-interface Theirs {
-  readonly pair: Pair | undefined;
+interface ConflictingWrite {
+  readonly pair: JsonKeyValue | undefined;
 }
 
-export function Review({ name, seen, value, life, stale = false, onBack, onSent, onDone }: ReviewProps): JSX.Element {
-  const [theirs, setTheirs] = useState<Theirs>();
+export function WriteReview({ name, seen, value, life, stale = false, onBack, onSent, onDone }: WriteReviewProps): JSX.Element {
+  const [theirs, setTheirs] = useState<ConflictingWrite>();
   const [waiting, setWaiting] = useState(stale);
   const [error, setError] = useState('');
-  const gone = useGone();
+  const gone = useUnmountSignal();
   const there = theirs === undefined ? seen : theirs.pair;
   const attempt = async (step: () => Promise<void>): Promise<void> => {
     setWaiting(true);
@@ -47,20 +47,20 @@ export function Review({ name, seen, value, life, stale = false, onBack, onSent,
   useEffect(() => {
     if (!stale) return;
     void attempt(async () => {
-      const { pair } = await ask('key', { key: name });
+      const { pair } = await callConsoleApi('key', { key: name });
       if (pair?.modRevision !== seen?.modRevision) setTheirs({ pair });
     });
   }, []);
   const save = async (): Promise<void> => {
     onSent?.(true);
     const question = { key: name, value, expected: there?.modRevision ?? 0, ...life };
-    const { saved, pair } = await ask('save', question, gone).catch((problem: unknown) => {
-      if (!(problem instanceof Refused) || !problem.mayBeDone) onSent?.(false);
+    const { saved, pair } = await callConsoleApi('save', question, gone).catch((problem: unknown) => {
+      if (!(problem instanceof ConsoleRequestError) || !problem.mayBeDone) onSent?.(false);
       throw problem;
     });
     // The value is already stored: somebody wrote the same, or an earlier answer was lost.
     const isKept = life === undefined || (life.ttl === undefined && (pair?.lease || '0') === life.lease);
-    const isThere = isKept && pair !== undefined && sameBytes(pair.value, value);
+    const isThere = isKept && pair !== undefined && jsonBytesEqual(pair.value, value);
     if (saved || isThere) onDone('saved');
     else {
       onSent?.(false);
@@ -97,12 +97,12 @@ export function Review({ name, seen, value, life, stale = false, onBack, onSent,
   );
 }
 
-function conflictText(seen: Pair | undefined, theirs: Theirs): string {
+function conflictText(seen: JsonKeyValue | undefined, theirs: ConflictingWrite): string {
   if (theirs.pair === undefined) return (seen?.lease ?? '') === '' ? t.edit.deleted : t.edit.expired;
   return seen === undefined ? t.edit.exists : t.edit.conflict(theirs.pair.modRevision);
 }
 
-function saveText(theirs: Theirs | undefined): string {
+function saveText(theirs: ConflictingWrite | undefined): string {
   if (theirs === undefined) return t.edit.save;
   return theirs.pair === undefined ? t.edit.create : t.edit.overwrite;
 }

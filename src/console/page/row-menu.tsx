@@ -1,28 +1,28 @@
 /** The menu of a folder or key in the tree. */
 import type { JSX } from 'preact';
-import type { Action } from './actions.tsx';
-import { plainText } from './bytes.ts';
-import { firstPage } from './first-folder.ts';
-import { Menu, type MenuItem, type MenuProps } from './menu.tsx';
-import { download } from './server.ts';
+import type { KeyAction } from './actions.tsx';
+import { toDisplayString } from './bytes.ts';
+import { treeFirstPageSize } from './first-folder.ts';
+import { ActionMenu, type MenuItem, type ActionMenuProps } from './menu.tsx';
+import { startDownload } from './server.ts';
 import { t } from './texts.ts';
-import { isEverything, isPrefix, rangeOf, type TreeNode } from './tree-node.ts';
+import { isWholeKeyspace, isPrefixJsonRange, treeNodeRange, type KeyTreeNode } from './tree-node.ts';
 
-export interface RowMenuProps {
-  readonly node: TreeNode;
-  readonly place: MenuProps['place'];
+export interface TreeRowMenuProps {
+  readonly node: KeyTreeNode;
+  readonly place: ActionMenuProps['place'];
   /** Undefined if the user may not change anything. */
-  readonly onAction: ((action: Action) => void) | undefined;
+  readonly onAction: ((action: KeyAction) => void) | undefined;
   /** Opens the dialog that goes to a place in a long folder. */
-  readonly onJump: (folder: TreeNode) => void;
+  readonly onJump: (folder: KeyTreeNode) => void;
   readonly onClose: () => void;
 }
 
-export function RowMenu({ node, place, onAction, onJump, onClose }: RowMenuProps): JSX.Element {
+export function TreeRowMenu({ node, place, onAction, onJump, onClose }: TreeRowMenuProps): JSX.Element {
   return (
-    <Menu
-      label={t.tree.actions(plainText(node.key))}
-      items={[...itemsOf(node, onAction), ...(isLong(node) ? [{ label: t.tree.jump, run: () => onJump(node) }] : [])]}
+    <ActionMenu
+      label={t.tree.actions(toDisplayString(node.key))}
+      items={[...buildMenuItems(node, onAction), ...(isLong(node) ? [{ label: t.tree.jump, run: () => onJump(node) }] : [])]}
       place={place}
       onClose={onClose}
     />
@@ -30,19 +30,19 @@ export function RowMenu({ node, place, onAction, onJump, onClose }: RowMenuProps
 }
 
 /** Whether a folder has more than its first page. */
-const isLong = (node: TreeNode): boolean => node.from !== undefined || (node.count ?? 0) > firstPage;
+const isLong = (node: KeyTreeNode): boolean => node.from !== undefined || (node.count ?? 0) > treeFirstPageSize;
 
-function itemsOf(node: TreeNode, onAction: RowMenuProps['onAction']): readonly MenuItem[] {
+function buildMenuItems(node: KeyTreeNode, onAction: TreeRowMenuProps['onAction']): readonly MenuItem[] {
   const { key, folder, within } = node;
-  const ranges = [rangeOf(node)];
-  const items: MenuItem[] = [{ label: t.tree.export, run: () => void download({ what: 'export', ranges }) }];
+  const ranges = [treeNodeRange(node)];
+  const items: MenuItem[] = [{ label: t.tree.export, run: () => void startDownload({ what: 'export', ranges }) }];
   if (onAction === undefined) return items;
   if (folder && typeof key === 'string') items.unshift({ label: t.tree.newHere, run: () => onAction({ what: 'create', prefix: key }) });
-  if (!folder || isPrefix(within))
+  if (!folder || isPrefixJsonRange(within))
     items.push(
       { label: t.tree.copy, run: () => onAction({ what: 'copy', from: key, one: !folder }) },
       { label: t.tree.move, run: () => onAction({ what: 'move', from: key, one: !folder }) },
     );
-  if (!folder || !isEverything(within)) items.push({ label: t.tree.delete, danger: true, run: () => onAction({ what: 'delete', ranges }) });
+  if (!folder || !isWholeKeyspace(within)) items.push({ label: t.tree.delete, danger: true, run: () => onAction({ what: 'delete', ranges }) });
   return items;
 }

@@ -1,17 +1,17 @@
 /** The search form, and the finds as they arrive. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { JsonBytes, Root, SearchKind, SearchLine, SearchQuery } from '../protocol.ts';
-import type { Action } from './actions.tsx';
-import { idOf, plainText } from './bytes.ts';
-import { Bytes, Notice, useShortcuts } from './parts.tsx';
+import type { JsonBytes, AccessRange, SearchKind, SearchProgressMessage, SearchQuery } from '../protocol.ts';
+import type { KeyAction } from './actions.tsx';
+import { jsonBytesMapKey, toDisplayString } from './bytes.ts';
+import { EscapedBytes, Notice, useShortcuts } from './parts.tsx';
 import { SelectionBar } from './selection-bar.tsx';
-import { lines } from './server.ts';
+import { streamConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
-type Found = NonNullable<SearchLine['found']>[number];
+type SearchMatch = NonNullable<SearchProgressMessage['found']>[number];
 
-export function SearchForm({ ranges, onSearch }: { ranges: readonly Root[]; onSearch: (query: SearchQuery) => void }): JSX.Element {
+export function SearchForm({ ranges, onSearch }: { ranges: readonly AccessRange[]; onSearch: (query: SearchQuery) => void }): JSX.Element {
   const [text, setText] = useState('');
   const [kind, setKind] = useState<SearchKind>('contains');
   const [values, setValues] = useState(false);
@@ -69,20 +69,20 @@ export interface SearchViewProps {
   readonly chosen: JsonBytes | undefined;
   readonly onChoose: (key: JsonBytes) => void;
   /** Undefined if the user may not change anything. */
-  readonly onAction: ((action: Action) => void) | undefined;
+  readonly onAction: ((action: KeyAction) => void) | undefined;
   readonly onSearch: (query: SearchQuery) => void;
   readonly onBack: () => void;
 }
 
 export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack }: SearchViewProps): JSX.Element {
-  const [found, setFound] = useState<readonly Found[]>([]);
-  const [state, setState] = useState<SearchLine>({ scanned: 0, total: 0 });
+  const [found, setFound] = useState<readonly SearchMatch[]>([]);
+  const [state, setState] = useState<SearchProgressMessage>({ scanned: 0, total: 0 });
   const [error, setError] = useState('');
   const [stopped, setStopped] = useState(false);
-  const [ticked, setTicked] = useState<ReadonlyMap<string, Found>>(new Map());
+  const [ticked, setTicked] = useState<ReadonlyMap<string, SearchMatch>>(new Map());
   const [search] = useState(() => new AbortController());
   useEffect(() => {
-    lines('search', query, search.signal, (line) => {
+    streamConsoleApi('search', query, search.signal, (line) => {
       if (line.found !== undefined && line.found.length > 0) setFound((all) => [...all, ...(line.found ?? [])]);
       setState(line);
     }).catch((problem: Error) => {
@@ -90,11 +90,11 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
     });
     return () => search.abort();
   }, []);
-  const tick = (finds: readonly Found[], on: boolean): void => {
+  const tick = (finds: readonly SearchMatch[], on: boolean): void => {
     const next = new Map(ticked);
     for (const one of finds) {
-      if (on) next.set(idOf(one.key), one);
-      else next.delete(idOf(one.key));
+      if (on) next.set(jsonBytesMapKey(one.key), one);
+      else next.delete(jsonBytesMapKey(one.key));
     }
     setTicked(next);
   };
@@ -143,23 +143,23 @@ export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack
       )}
       <ul>
         {found.map((one) => (
-          <li key={idOf(one.key)}>
+          <li key={jsonBytesMapKey(one.key)}>
             <input
               type="checkbox"
-              aria-label={t.tree.select(plainText(one.key))}
-              checked={ticked.has(idOf(one.key))}
+              aria-label={t.tree.select(toDisplayString(one.key))}
+              checked={ticked.has(jsonBytesMapKey(one.key))}
               onChange={(event) => tick([one], event.currentTarget.checked)}
             />{' '}
             <button
               type="button"
-              class={`link ${chosen !== undefined && idOf(chosen) === idOf(one.key) ? 'chosen' : ''}`}
+              class={`link ${chosen !== undefined && jsonBytesMapKey(chosen) === jsonBytesMapKey(one.key) ? 'chosen' : ''}`}
               onClick={() => onChoose(one.key)}
             >
-              <Bytes value={one.key} />
+              <EscapedBytes value={one.key} />
             </button>
             {one.excerpt !== undefined && (
               <div class="quiet mono">
-                <Bytes value={one.excerpt} />
+                <EscapedBytes value={one.excerpt} />
               </div>
             )}
           </li>

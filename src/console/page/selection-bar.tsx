@@ -1,15 +1,15 @@
 import type { JSX } from 'preact';
-import type { Root, Seen } from '../protocol.ts';
-import type { Action } from './actions.tsx';
-import { download } from './server.ts';
+import type { AccessRange, DisplayedKeyRevision } from '../protocol.ts';
+import type { KeyAction } from './actions.tsx';
+import { startDownload } from './server.ts';
 import { t } from './texts.ts';
 
 export interface SelectionBarProps {
-  readonly ranges: readonly Root[];
+  readonly ranges: readonly AccessRange[];
   /** The values that the page shows of these keys. Newer values are not deleted. */
-  readonly seen?: readonly Seen[];
+  readonly seen?: readonly DisplayedKeyRevision[];
   /** Undefined if the user may not change anything. */
-  readonly onAction: ((action: Action) => void) | undefined;
+  readonly onAction: ((action: KeyAction) => void) | undefined;
   readonly onClear: () => void;
 }
 
@@ -19,7 +19,7 @@ export function SelectionBar({ ranges, seen, onAction, onClear }: SelectionBarPr
     <>
       <span role="status">{t.tree.selected(ranges.length)}</span>
       <span class="space" />
-      <button type="button" onClick={() => void download({ what: 'export', ranges })}>
+      <button type="button" onClick={() => void startDownload({ what: 'export', ranges })}>
         {t.tree.export}
       </button>
       {onAction !== undefined && (

@@ -1,28 +1,28 @@
 /** Sends questions to the console's server. */
-import { type Answer, type Ask, clusterHeader, type Failure, type MethodName, notKnown, tokenHeader, writing } from '../protocol.ts';
+import { type ConsoleResponse, type ConsoleParams, clusterIdentityHeader, type ConsoleErrorResponse, type ConsoleMethodName, unknownOutcomeSuffix, sessionTokenHeader, mutatingMethods } from '../protocol.ts';
 import {
-  announceLogin,
-  base,
-  currentCluster,
+  announceLoginToTabs,
+  pageBasePath,
+  currentClusterIdentity,
   currentToken,
   currentUser,
-  findToken,
-  forgetToken,
-  keepLogin,
-  keepToken,
-  newSession,
-  onSessionEnd,
-  secretHash,
+  findReplacementToken,
+  clearSessionToken,
+  saveLoginToken,
+  saveSessionToken,
+  renewLoginSession,
+  onSessionExpired,
+  tokenUrlHashPattern,
 } from './session.ts';
 
-export class Refused extends Error {
-  readonly reason: Failure['reason'];
+export class ConsoleRequestError extends Error {
+  readonly reason: ConsoleErrorResponse['reason'];
   /** The server did not answer. */
   readonly away: boolean;
   /** The change that was asked for may have been made. */
   readonly mayBeDone: boolean;
 
-  constructor(failure: Failure, away = false) {
+  constructor(failure: ConsoleErrorResponse, away = false) {
     super(failure.error);
     this.reason = failure.reason;
     this.away = away;
@@ -40,37 +40,37 @@ export class Refused extends Error {
  * history and no link contains it. A browser that the program opened brings an invitation instead,
  * and exchanges it for a token.
  */
-export async function takeToken(): Promise<void> {
-  const [, kind, secret = ''] = secretHash.exec(location.hash) ?? [];
+export async function consumeTokenFromUrl(): Promise<void> {
+  const [, kind, secret = ''] = tokenUrlHashPattern.exec(location.hash) ?? [];
   if (kind === undefined) return;
   history.replaceState(null, '', location.pathname);
-  if (kind === 'token') keepToken(secret);
-  else await enter('enter', { once: secret }, (token) => keepToken(token)).catch(() => undefined);
+  if (kind === 'token') saveSessionToken(secret);
+  else await requestToken('enter', { once: secret }, (token) => saveSessionToken(token)).catch(() => undefined);
 }
 
-async function enter(method: string, question: object, keep: (token: string) => void): Promise<void> {
+async function requestToken(method: string, question: object, keep: (token: string) => void): Promise<void> {
   const { token } = (await (await post(method, question)).json()) as { token: string };
   // Early questions without the token have useless answers.
-  early.clear();
+  prefetches.clear();
   keep(token);
 }
 
-let denied: (() => void) | undefined;
+let deniedHandler: (() => void) | undefined;
 
 /**
  * Sets the handler for changes of what the visitor may do: when a question is refused for lack of
  * rights, another tab has logged in, or the console reaches another cluster.
  */
-export function onDenied(handler: () => void): void {
-  denied = handler;
+export function onPermissionsChange(handler: () => void): void {
+  deniedHandler = handler;
 }
 
 /** Methods that need no token. */
-const open: ReadonlySet<string> = new Set(['login', 'enter']);
+const publicMethods: ReadonlySet<string> = new Set(['login', 'enter']);
 
 function post(name: string, ask: object, signal?: AbortSignal): Promise<Response> {
   // The cluster that the question was meant for, though it may wait for a login.
-  const cluster = currentCluster();
+  const cluster = currentClusterIdentity();
   return withToken(name, signal, (token) => postOnce(name, ask, { token, cluster }, signal));
 }
 
@@ -85,23 +85,23 @@ async function withToken<T>(name: string, signal: AbortSignal | undefined, attem
     try {
       return await attempt(token);
     } catch (error) {
-      if (error instanceof Refused && (error.reason === 'denied' || error.reason === 'other-cluster') && name !== 'me') denied?.();
-      if (!(error instanceof Refused) || !error.sessionEnded || open.has(name)) throw error;
-      if (!(await findToken(token, error.reason === 'closed'))) await newSession(error, writing.has(name));
-      else if (name !== 'me') denied?.();
+      if (error instanceof ConsoleRequestError && (error.reason === 'denied' || error.reason === 'other-cluster') && name !== 'me') deniedHandler?.();
+      if (!(error instanceof ConsoleRequestError) || !error.sessionEnded || publicMethods.has(name)) throw error;
+      if (!(await findReplacementToken(token, error.reason === 'closed'))) await renewLoginSession(error, mutatingMethods.has(name));
+      else if (name !== 'me') deniedHandler?.();
       signal?.throwIfAborted();
-      if (writing.has(name)) await checkVisitor(user);
+      if (mutatingMethods.has(name)) await checkSameUser(user);
       signal?.throwIfAborted();
     }
   }
 }
 
-/** @throws Refused if the page showed another user */
-async function checkVisitor(before: string | undefined): Promise<void> {
-  const { user } = await ask('me', {});
+/** @throws ConsoleRequestError if the page showed another user */
+async function checkSameUser(before: string | undefined): Promise<void> {
+  const { user } = await callConsoleApi('me', {});
   // Without a login, there was no user yet.
   if (before !== undefined && before !== '' && user !== before)
-    throw new Refused({
+    throw new ConsoleRequestError({
       error: `${before} asked for this change, and now ${user === '' ? 'nobody' : user} is logged in: nothing was changed.`,
     });
 }
@@ -115,27 +115,27 @@ interface Sender {
 async function postOnce(name: string, ask: object, { token, cluster }: Sender, signal: AbortSignal | undefined): Promise<Response> {
   let response: Response;
   try {
-    response = await fetch(`${base}api/${name}`, {
+    response = await fetch(`${pageBasePath}api/${name}`, {
       method: 'POST',
       headers: {
         'content-type': 'application/json',
-        [clusterHeader]: cluster,
-        ...(token === null ? {} : { [tokenHeader]: token }),
+        [clusterIdentityHeader]: cluster,
+        ...(token === null ? {} : { [sessionTokenHeader]: token }),
       },
       body: JSON.stringify(ask),
       signal: signal ?? null,
     });
   } catch (error) {
     if (signal?.aborted === true) throw error;
-    throw unanswered(name, (error as Error).message);
+    throw noResponseError(name, (error as Error).message);
   }
   if (response.ok && isJson(response)) return response;
-  throw await refusalOf(name, response);
+  throw await readResponseError(name, response);
 }
 
 /** The error for a question that did not reach the console, or whose answer was lost. */
-function unanswered(name: string, error: string): Refused {
-  return new Refused(writing.has(name) ? { error: `${error}. ${notKnown}`, mayBeDone: true } : { error }, true);
+function noResponseError(name: string, error: string): ConsoleRequestError {
+  return new ConsoleRequestError(mutatingMethods.has(name) ? { error: `${error}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error }, true);
 }
 
 const isJson = ({ headers }: Response): boolean => /^application\/(json|x-ndjson)\b/.test(headers.get('content-type') ?? '');
@@ -143,21 +143,21 @@ const isJson = ({ headers }: Response): boolean => /^application\/(json|x-ndjson
 /** Characters of a refusal that are shown. */
 const reasonMax = 500;
 /** Statuses with which a proxy says that it cannot reach the console. */
-const unreached: ReadonlySet<number> = new Set([502, 503, 504]);
+const gatewayErrorStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 
 /**
  * Returns the reason of a refusal. A proxy answers with pages of its own, and the console refuses
  * foreign pages with plain text.
  */
-async function refusalOf(name: string, response: Response): Promise<Refused> {
+async function readResponseError(name: string, response: Response): Promise<ConsoleRequestError> {
   const { status, headers } = response;
-  if (isJson(response)) return new Refused((await response.json()) as Failure);
+  if (isJson(response)) return new ConsoleRequestError((await response.json()) as ConsoleErrorResponse);
   const text = headers.get('content-type')?.startsWith('text/plain') === true ? (await response.text()).trim().slice(0, reasonMax) : '';
   const error = text === '' ? `a proxy answered in place of the console: HTTP ${status}` : text;
-  return unreached.has(status) ? unanswered(name, error) : new Refused({ error });
+  return gatewayErrorStatuses.has(status) ? noResponseError(name, error) : new ConsoleRequestError({ error });
 }
 
-interface EarlyQuestion {
+interface PrefetchedRequest {
   readonly promise: Promise<unknown>;
   /** The answer, when it has arrived. */
   answer: unknown;
@@ -168,18 +168,18 @@ declare global {
    * The page consists of two scripts. The second uses the answers to questions that the first has
    * sent.
    */
-  var earlyQuestions: Map<string, EarlyQuestion> | undefined;
+  var earlyQuestions: Map<string, PrefetchedRequest> | undefined;
   var firstAnswers: Promise<unknown> | undefined;
 }
 
 /** Questions of the first view, sent before the view exists. Each answer is used once. */
-const early = (globalThis.earlyQuestions ??= new Map<string, EarlyQuestion>());
+const prefetches = (globalThis.earlyQuestions ??= new Map<string, PrefetchedRequest>());
 
 /** Resolves when the question is answered or has failed. */
-export async function askEarly<M extends MethodName>(method: M, question: Ask<M>): Promise<void> {
-  const promise = ask(method, question);
-  const asked: EarlyQuestion = { promise, answer: undefined };
-  early.set(method + JSON.stringify(question), asked);
+export async function prefetchRequest<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<void> {
+  const promise = callConsoleApi(method, question);
+  const asked: PrefetchedRequest = { promise, answer: undefined };
+  prefetches.set(method + JSON.stringify(question), asked);
   asked.answer = await promise.catch(() => undefined);
 }
 
@@ -187,52 +187,52 @@ export async function askEarly<M extends MethodName>(method: M, question: Ask<M>
  * Returns the answer to an early question if it has arrived. A view that has it at once is drawn
  * only once.
  */
-export function answered<M extends MethodName>(method: M, question: Ask<M>): Answer<M> | undefined {
+export function prefetchedResponse<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): ConsoleResponse<M> | undefined {
   const name = method + JSON.stringify(question);
-  const answer = early.get(name)?.answer;
-  if (answer !== undefined) early.delete(name);
-  return answer as Answer<M> | undefined;
+  const answer = prefetches.get(name)?.answer;
+  if (answer !== undefined) prefetches.delete(name);
+  return answer as ConsoleResponse<M> | undefined;
 }
 
 /**
  * Drops early questions that the first view did not use. Later views must ask again: an old answer
  * would hide what has changed since the page was loaded.
  */
-export function forgetEarly(): void {
-  early.clear();
+export function clearPrefetchedRequests(): void {
+  prefetches.clear();
 }
 
-export async function ask<M extends MethodName>(method: M, question: Ask<M>, signal?: AbortSignal): Promise<Answer<M>> {
+export async function callConsoleApi<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>, signal?: AbortSignal): Promise<ConsoleResponse<M>> {
   const name = method + JSON.stringify(question);
-  const asked = early.get(name);
+  const asked = prefetches.get(name);
   if (asked !== undefined) {
-    early.delete(name);
-    return asked.promise as Promise<Answer<M>>;
+    prefetches.delete(name);
+    return asked.promise as Promise<ConsoleResponse<M>>;
   }
-  return (await (await post(method, question, signal)).json()) as Answer<M>;
+  return (await (await post(method, question, signal)).json()) as ConsoleResponse<M>;
 }
 
 export async function login(name: string, password: string): Promise<void> {
-  await enter('login', { name, password }, keepLogin);
-  announceLogin(name);
+  await requestToken('login', { name, password }, saveLoginToken);
+  announceLoginToTabs(name);
 }
 
 export async function logout(): Promise<void> {
   // The user wants to end the session, and needs no message.
-  onSessionEnd(undefined);
+  onSessionExpired(undefined);
   await postOnce('logout', {}, { token: currentToken(), cluster: '' }, undefined).catch(() => undefined);
-  forgetToken();
+  clearSessionToken();
 }
 
 /**
  * Passes on the lines of a stream; resolves at its end.
- * @throws Refused also in the middle of the stream
+ * @throws ConsoleRequestError also in the middle of the stream
  */
-export async function lines<M extends 'search' | 'feed' | 'carryOut'>(
+export async function streamConsoleApi<M extends 'search' | 'feed' | 'carryOut'>(
   method: M,
-  question: Ask<M>,
+  question: ConsoleParams<M>,
   signal: AbortSignal,
-  onLine: (line: Answer<M>) => void,
+  onLine: (line: ConsoleResponse<M>) => void,
 ): Promise<void> {
   const { body } = await post(method, question, signal);
   if (body === null) return;
@@ -244,8 +244,8 @@ export async function lines<M extends 'search' | 'feed' | 'carryOut'>(
     const parts = (rest + value).split('\n');
     rest = parts.pop() ?? '';
     for (const part of parts) {
-      const line = JSON.parse(part) as Answer<M> | Failure;
-      if ('error' in line) throw new Refused(line);
+      const line = JSON.parse(part) as ConsoleResponse<M> | ConsoleErrorResponse;
+      if ('error' in line) throw new ConsoleRequestError(line);
       onLine(line);
     }
   }
@@ -256,14 +256,14 @@ export async function lines<M extends 'search' | 'feed' | 'carryOut'>(
  * browsers open only six other connections to a server, and the feeds of six tabs would block all
  * questions. With HTTP/2, all requests share a connection.
  */
-export async function follow(question: Ask<'feed'>, signal: AbortSignal, onLine: (line: Answer<'feed'>) => void): Promise<void> {
-  if (socketsPass && !sharesConnection()) {
-    const { opened, failure } = await withToken('feed', signal, (token) => socketLines(question, token, signal, onLine));
+export async function streamChangeFeed(question: ConsoleParams<'feed'>, signal: AbortSignal, onLine: (line: ConsoleResponse<'feed'>) => void): Promise<void> {
+  if (webSocketsWork && !sharesConnection()) {
+    const { opened, failure } = await withToken('feed', signal, (token) => streamOverWebSocket(question, token, signal, onLine));
     if (failure !== undefined) throw failure;
     if (opened) return;
   }
   // Some proxies refuse WebSockets.
-  await lines('feed', question, signal, onLine);
+  await streamConsoleApi('feed', question, signal, onLine);
 }
 
 /**
@@ -275,7 +275,7 @@ const firstLineMs = 20_000;
  * False after a WebSocket without any line. Some proxies accept the connection, and forward
  * nothing.
  */
-let socketsPass = true;
+let webSocketsWork = true;
 
 /** Whether the page was loaded with HTTP/2 or later. A proxy may use HTTP/1.1 even with TLS. */
 function sharesConnection(): boolean {
@@ -286,27 +286,27 @@ function sharesConnection(): boolean {
 interface SocketEnd {
   readonly opened: boolean;
   /** Why a feed failed after its first line. */
-  readonly failure: Refused | undefined;
+  readonly failure: ConsoleRequestError | undefined;
 }
 
 /**
  * Resolves when the connection has ended.
- * @throws Refused if the first answer is a refusal
+ * @throws ConsoleRequestError if the first answer is a refusal
  */
-function socketLines(
-  question: Ask<'feed'>,
+function streamOverWebSocket(
+  question: ConsoleParams<'feed'>,
   token: string | null,
   signal: AbortSignal,
-  onLine: (line: Answer<'feed'>) => void,
+  onLine: (line: ConsoleResponse<'feed'>) => void,
 ): Promise<SocketEnd> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
-    const socket = new WebSocket(`${location.origin.replace('http', 'ws')}${base}api/feed`, token === null ? [] : ['Bearer', token]);
+    const socket = new WebSocket(`${location.origin.replace('http', 'ws')}${pageBasePath}api/feed`, token === null ? [] : ['Bearer', token]);
     let opened = false;
     let begun = false;
-    let failure: Refused | undefined;
+    let failure: ConsoleRequestError | undefined;
     const silence = setTimeout(() => {
-      socketsPass = false;
+      webSocketsWork = false;
       socket.close();
       resolve({ opened: false, failure });
     }, firstLineMs);
@@ -316,10 +316,10 @@ function socketLines(
     };
     socket.onmessage = ({ data }: MessageEvent<string>) => {
       clearTimeout(silence);
-      const line = JSON.parse(data) as Answer<'feed'> | Failure;
+      const line = JSON.parse(data) as ConsoleResponse<'feed'> | ConsoleErrorResponse;
       if (!('error' in line)) onLine(line);
-      else if (begun) failure = new Refused(line);
-      else reject(new Refused(line));
+      else if (begun) failure = new ConsoleRequestError(line);
+      else reject(new ConsoleRequestError(line));
       begun = true;
     };
     socket.onclose = () => {
@@ -335,10 +335,10 @@ function socketLines(
 }
 
 /** Lets the browser save a file. */
-export async function download(what: Ask<'ticket'>): Promise<void> {
-  const { path } = await ask('ticket', what);
+export async function startDownload(what: ConsoleParams<'ticket'>): Promise<void> {
+  const { path } = await callConsoleApi('ticket', what);
   const link = document.createElement('a');
-  link.href = base + path.slice(1);
+  link.href = pageBasePath + path.slice(1);
   link.download = '';
   link.click();
 }

@@ -2,7 +2,7 @@
 import type { JSX, RefObject } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { TextEditor } from './editor.ts';
-import type { TextKind } from './forms.ts';
+import type { TextLanguage } from './forms.ts';
 
 declare global {
   var EditorClass: typeof TextEditor | undefined;
@@ -12,7 +12,7 @@ declare global {
  * Loads the editor when it is first needed: the browser takes longer to parse it than the rest of
  * the page.
  */
-function editorClass(): typeof TextEditor {
+function loadEditorClass(): typeof TextEditor {
   if (globalThis.EditorClass === undefined) {
     const script = document.createElement('script');
     script.textContent = document.getElementById('editor')?.textContent ?? '';
@@ -25,7 +25,7 @@ export interface TextFieldProps {
   readonly label: string;
   /** The first text. Changes stay in the editor until its text is read. */
   readonly text: string;
-  readonly language: TextKind;
+  readonly language: TextLanguage;
   readonly focused: boolean;
   /** Set to the editor while the field exists. */
   readonly editor: RefObject<TextEditor | null>;
@@ -36,7 +36,7 @@ export function TextField({ label, text, language, focused, editor }: TextFieldP
   useLayoutEffect(() => {
     const parent = box.current?.attachShadow({ mode: 'open' });
     if (parent === undefined) return undefined;
-    const made = new (editorClass())({ parent, label, text, language });
+    const made = new (loadEditorClass())({ parent, label, text, language });
     editor.current = made;
     if (focused) made.focus();
     return () => made.destroy();

@@ -1,14 +1,14 @@
 /** All texts of the page. A translation is another object of this shape. */
-import type { Finding, Presence } from '../protocol.ts';
+import type { HealthFinding, Presence } from '../protocol.ts';
 
 /**
  * Formats a number as 1,234,567. The browser's own formats would delay the first view by tens of
  * milliseconds.
  */
-export const grouped = (n: number): string => String(n).replace(/\B(?=(\d{3})+(?!\d))/g, ',');
-const plural = (n: number, one: string, many = `${one}s`): string => `${grouped(n)} ${n === 1 ? one : many}`;
+export const formatThousands = (n: number): string => String(n).replace(/\B(?=(\d{3})+(?!\d))/g, ',');
+const plural = (n: number, one: string, many = `${one}s`): string => `${formatThousands(n)} ${n === 1 ? one : many}`;
 
-export const english = {
+export const englishTexts = {
   title: 'etcd console',
   views: { keys: 'Keys', live: 'Live', leases: 'Leases & locks', cluster: 'Cluster', users: 'Users' },
   readOnly: 'read-only',
@@ -62,7 +62,7 @@ export const english = {
     ownKey: '(key of this name)',
     more: 'Loading more…',
     count: (n: number) => plural(n, 'key'),
-    selected: (n: number) => `${grouped(n)} selected`,
+    selected: (n: number) => `${formatThousands(n)} selected`,
     select: (name: string) => `Select ${name}`,
     export: 'Export',
     delete: 'Delete',
@@ -93,7 +93,7 @@ export const english = {
     anyCase: 'Search again, ignoring case',
     back: 'Back to the folders',
     progress: (found: number, scanned: number, total: number) =>
-      `${plural(found, 'find')}, ${grouped(scanned)} of ${plural(total, 'key')} looked at`,
+      `${plural(found, 'find')}, ${formatThousands(scanned)} of ${plural(total, 'key')} looked at`,
     full: 'There is more than is shown: search for something narrower.',
   },
 
@@ -199,8 +199,8 @@ export const english = {
     pause: 'Pause',
     resume: 'Go on',
     empty: 'Changes appear here as they happen.',
-    rate: (n: number) => `${grouped(n)} a second`,
-    missed: (n: number) => `Up to ${grouped(n)} more, not shown: they came too fast, or while the page was cut off.`,
+    rate: (n: number) => `${formatThousands(n)} a second`,
+    missed: (n: number) => `Up to ${formatThousands(n)} more, not shown: they came too fast, or while the page was cut off.`,
     label: 'Changes',
   },
 
@@ -212,7 +212,7 @@ export const english = {
     unknown: 'not known',
     of: (granted: string) => `of ${granted}`,
     keys: 'Keys',
-    moreKeys: (n: number) => `and ${grouped(n)} more`,
+    moreKeys: (n: number) => `and ${formatThousands(n)} more`,
     none: 'There are no leases.',
     denied: 'The cluster lists leases only to users who may read all keys that are attached to them.',
     noLocks: 'Nobody holds a lock or stands for election.',
@@ -220,10 +220,10 @@ export const english = {
     first: 'First leases',
     next: 'More leases',
     holder: 'Holder',
-    waiting: (n: number) => `${grouped(n)} waiting`,
+    waiting: (n: number) => `${formatThousands(n)} waiting`,
     revoke: 'Revoke',
-    every: (seconds: number) => `There are many leases: they are looked at every ${grouped(seconds)} seconds.`,
-    looked: (n: number, all: number) => `The first ${grouped(n)} of ${grouped(all)} leases were looked at.`,
+    every: (seconds: number) => `There are many leases: they are looked at every ${formatThousands(seconds)} seconds.`,
+    looked: (n: number, all: number) => `The first ${formatThousands(n)} of ${formatThousands(all)} leases were looked at.`,
   },
 
   cluster: {
@@ -239,7 +239,7 @@ export const english = {
     columns: { name: 'Name', role: 'Role', version: 'Version', size: 'Size', lag: 'Behind', address: 'Address', actions: 'Actions' },
     inUse: (text: string) => `${text} in use`,
     entries: (n: number) => (n === 0 ? '–' : plural(n, 'entry', 'entries')),
-    revision: (n: number) => `revision ${grouped(n)}`,
+    revision: (n: number) => `revision ${formatThousands(n)}`,
     plots: 'The last minutes',
     plotAbout: 'Read from the members’ metrics every two seconds, while this page is open.',
     noFigures: 'No member’s metrics can be read from here.',
@@ -302,7 +302,7 @@ export const english = {
   batch: {
     compacted: 'The history was compacted since you began, so that it is not known any more what has changed. Close this and begin again.',
     more: (n: string) => `and ${n} more`,
-    progress: (done: number, total: number) => `${grouped(done)} of ${grouped(total)}…`,
+    progress: (done: number, total: number) => `${formatThousands(done)} of ${formatThousands(total)}…`,
     stop: 'Stop',
     waits: 'Waiting for another change of these keys…',
     finish: 'Finish',
@@ -324,10 +324,10 @@ export const english = {
     notUndone: 'The history was compacted meanwhile, so this cannot be undone.',
     /** Changes that another page has begun. */
     elsewhere: {
-      delete: (n: number) => `Another page deletes keys: ${grouped(n)} so far.`,
-      restore: (n: number) => `Another page brings keys back: ${grouped(n)} so far.`,
-      copy: (n: number) => `Another page copies keys: ${grouped(n)} so far.`,
-      move: (n: number) => `Another page renames keys: ${grouped(n)} so far.`,
+      delete: (n: number) => `Another page deletes keys: ${formatThousands(n)} so far.`,
+      restore: (n: number) => `Another page brings keys back: ${formatThousands(n)} so far.`,
+      copy: (n: number) => `Another page copies keys: ${formatThousands(n)} so far.`,
+      move: (n: number) => `Another page renames keys: ${formatThousands(n)} so far.`,
       back: (n: number) => `Another page takes a change back: ${plural(n, 'key')} so far.`,
     },
   },
@@ -351,14 +351,14 @@ export const english = {
       button: 'Copy',
       about: 'The values stay as they are. A copy goes when the lease of its original ends.',
       planned: (n: number) => `${plural(n, 'key')} will be written:`,
-      halfway: (done: number, total: number) => `Not finished. Copied so far: ${grouped(done)} of ${plural(total, 'key')}, perhaps more.`,
+      halfway: (done: number, total: number) => `Not finished. Copied so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more.`,
     },
     move: {
       button: 'Rename',
       about: 'Each key is written under its new name and deleted under the old one at once.',
       planned: (n: number) => `${plural(n, 'key')} will be renamed to:`,
       halfway: (done: number, total: number) =>
-        `Not finished. Renamed so far: ${grouped(done)} of ${plural(total, 'key')}, perhaps more. The others have their old names.`,
+        `Not finished. Renamed so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more. The others have their old names.`,
     },
     newName: 'New name',
     newPrefix: 'New beginning of the names',
@@ -415,7 +415,7 @@ export const english = {
       text: 'This member was added and has not started yet.',
       remedy: 'Start it with these flags, with its name in place of NAME. Or remove it: it counts for the quorum.',
     },
-  } satisfies Record<Finding['kind'], { readonly text: string; readonly remedy: string }>,
+  } satisfies Record<HealthFinding['kind'], { readonly text: string; readonly remedy: string }>,
 
   /** Texts for members that do not serve. */
   presence: {
@@ -537,5 +537,5 @@ export const english = {
   },
 } as const;
 
-export type Texts = typeof english;
-export const t: Texts = english;
+export type UiTexts = typeof englishTexts;
+export const t: UiTexts = englishTexts;

@@ -1,19 +1,19 @@
 /** Copies or renames a key, or all keys below a folder. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { BatchPlan, JsonBytes, Transfer } from '../protocol.ts';
-import { leaveChange, progressText, useBatch } from './batch.ts';
-import { plainText } from './bytes.ts';
-import { Names } from './names.tsx';
+import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../protocol.ts';
+import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
+import { toDisplayString } from './bytes.ts';
+import { KeyNameList } from './names.tsx';
 import { Dialog, Notice } from './parts.tsx';
-import { useStay } from './place.ts';
-import { ask } from './server.ts';
+import { useNavigationGuard } from './place.ts';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
 /** Names that are shown of keys in the way, or of skipped ones. */
 const shownMax = 20;
 
-export interface TransferProps {
+export interface CopyMoveDialogProps {
   readonly what: 'copy' | 'move';
   readonly from: JsonBytes;
   /** Whether `from` is a single key, not a prefix. */
@@ -22,7 +22,7 @@ export interface TransferProps {
   readonly onClose: (to: JsonBytes | undefined) => void;
 }
 
-export function TransferDialog({ what, from, one, onClose }: TransferProps): JSX.Element {
+export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps): JSX.Element {
   const { about, button, planned, halfway } = t.transfer[what];
   const [to, setTo] = useState(typeof from === 'string' ? from : '');
   const [plan, setPlan] = useState<BatchPlan & { readonly overwrite: boolean }>();
@@ -30,14 +30,14 @@ export function TransferDialog({ what, from, one, onClose }: TransferProps): JSX
   const [planning, setPlanning] = useState(false);
   /** The user takes back what was done. */
   const [returning, setReturning] = useState(false);
-  const { id, state, error: failure, busy: writing, begun, run, stop } = useBatch();
+  const { id, state, error: failure, busy: writing, begun, run, stop } = useBatchRunner();
   const busy = planning || writing;
   const isOver = !writing && state?.end === true;
   const isHalfway = begun && !writing && !isOver;
-  useStay(() => begun && !isOver);
+  useNavigationGuard(() => begun && !isOver);
   // What is unfinished can be finished or undone later.
-  useEffect(() => () => leaveChange(id), []);
-  const batch = (overwrite: boolean): Transfer => ({ what, from, to, one, overwrite });
+  useEffect(() => () => markBatchDialogClosed(id), []);
+  const batch = (overwrite: boolean): CopyMoveBatch => ({ what, from, to, one, overwrite });
   const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
     setReturning(back);
     const end = await run({ batch: batch(overwrite), revision, back });
@@ -49,7 +49,7 @@ export function TransferDialog({ what, from, one, onClose }: TransferProps): JSX
     setPlanning(true);
     // Overwrite only the keys that were in the way when the user was asked.
     const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
-    const found = await ask('plan', question).finally(() => setPlanning(false));
+    const found = await callConsoleApi('plan', question).finally(() => setPlanning(false));
     setPlan({ ...found, overwrite });
     if (found.conflicts === 0 && found.total === 0) setError(t.transfer.nothing);
     else if (one && found.conflicts === 0) await carryOut(found, overwrite);
@@ -62,10 +62,10 @@ export function TransferDialog({ what, from, one, onClose }: TransferProps): JSX
   // Closing the dialog while it writes would leave the keys half done without a word.
   const close = (): void => (writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : to));
   const counted = returning ? t.remove.undoing(state?.done ?? 0) : t.batch.progress(state?.done ?? 0, plan?.total ?? 0);
-  const progress = progressText(state, counted);
+  const progress = formatBatchProgress(state, counted);
   const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
   return (
-    <Dialog title={`${button}: ${plainText(from)}`} onClose={close}>
+    <Dialog title={`${button}: ${toDisplayString(from)}`} onClose={close}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -93,13 +93,13 @@ export function TransferDialog({ what, from, one, onClose }: TransferProps): JSX
         {ready && !one && !begun && (
           <>
             <p>{planned(plan.total)}</p>
-            <Names keys={plan.keys} total={plan.total} />
+            <KeyNameList keys={plan.keys} total={plan.total} />
           </>
         )}
         {plan !== undefined && plan.conflicts > 0 && (
           <>
             <Notice kind="bad">{t.transfer.conflicts(plan.conflicts)}</Notice>
-            <Names keys={plan.inTheWay.slice(0, shownMax)} total={plan.conflicts} />
+            <KeyNameList keys={plan.inTheWay.slice(0, shownMax)} total={plan.conflicts} />
           </>
         )}
         {problem !== '' && <Notice kind="bad">{isForgotten ? t.batch.compacted : problem}</Notice>}
@@ -109,7 +109,7 @@ export function TransferDialog({ what, from, one, onClose }: TransferProps): JSX
         {isOver && (
           <>
             <Notice kind="bad">{returning ? t.transfer.notBack(state.lost) : t.transfer.left(state.lost)}</Notice>
-            <Names keys={state.lostKeys.slice(0, shownMax)} total={state.lost} />
+            <KeyNameList keys={state.lostKeys.slice(0, shownMax)} total={state.lost} />
           </>
         )}
         <footer>

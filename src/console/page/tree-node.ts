@@ -1,12 +1,12 @@
 /** Nodes of the tree, and ranges of keys as the tree uses them. */
-import type { JsonBytes, JsonRange, Root } from '../protocol.ts';
-import { below, compare, idOf, sameBytes } from './bytes.ts';
+import type { JsonBytes, JsonKeyRange, AccessRange } from '../protocol.ts';
+import { jsonPrefixRange, compareJsonBytes, jsonBytesMapKey, jsonBytesEqual } from './bytes.ts';
 
 /** A changed node is highlighted for this long, ms. */
-const markMs = 2_500;
+const highlightMs = 2_500;
 
 /** Entries of a folder that were read together. */
-export interface Page {
+export interface TreeNodePage {
   readonly start: JsonBytes;
   /** The start of the next page; undefined for the last page of a folder. */
   end: JsonBytes | undefined;
@@ -19,19 +19,19 @@ export interface Page {
   readAt: number;
 }
 
-export interface TreeNode {
+export interface KeyTreeNode {
   /** Unique among all nodes. */
   readonly id: number;
   readonly key: JsonBytes;
   readonly folder: boolean;
-  readonly parent: TreeNode | undefined;
-  readonly within: JsonRange;
+  readonly parent: KeyTreeNode | undefined;
+  readonly within: JsonKeyRange;
   readonly depth: number;
   open: boolean;
   /** Sorted by key; undefined until the folder is opened. */
-  children: TreeNode[] | undefined;
+  children: KeyTreeNode[] | undefined;
   /** The pages from which `children` were read. */
-  pages: Page[];
+  pages: TreeNodePage[];
   /** The first shown entry, after the user has gone to a place far behind the first page. */
   from: JsonBytes | undefined;
   /** The start of the next page. */
@@ -50,7 +50,7 @@ export interface TreeNode {
 
 let lastId = 0;
 
-export function node(given: Pick<TreeNode, 'key' | 'folder' | 'parent' | 'within' | 'depth'>): TreeNode {
+export function createTreeNode(given: Pick<KeyTreeNode, 'key' | 'folder' | 'parent' | 'within' | 'depth'>): KeyTreeNode {
   return {
     ...given,
     id: ++lastId,
@@ -68,47 +68,47 @@ export function node(given: Pick<TreeNode, 'key' | 'folder' | 'parent' | 'within
   };
 }
 
-export function mark(n: TreeNode): void {
-  n.markedUntil = performance.now() + markMs;
+export function highlightTreeNode(n: KeyTreeNode): void {
+  n.markedUntil = performance.now() + highlightMs;
 }
 
-export function rangeOf(n: TreeNode): Root {
+export function treeNodeRange(n: KeyTreeNode): AccessRange {
   return n.folder ? n.within : { start: n.key, single: true };
 }
 
-export const nodeId = (n: Pick<TreeNode, 'key' | 'folder'>): string => `${n.folder ? 'f' : 'k'}${idOf(n.key)}`;
+export const treeNodeId = (n: Pick<KeyTreeNode, 'key' | 'folder'>): string => `${n.folder ? 'f' : 'k'}${jsonBytesMapKey(n.key)}`;
 
 /** Returns the index of a key in a sorted list, or the index at which it belongs. */
-export function placeOf(nodes: readonly TreeNode[], key: JsonBytes): number {
+export function sortedInsertionIndex(nodes: readonly KeyTreeNode[], key: JsonBytes): number {
   let [low, high] = [0, nodes.length];
   while (low < high) {
     const middle = (low + high) >> 1;
     const at = nodes[middle];
-    if (at !== undefined && compare(at.key, key) < 0) low = middle + 1;
+    if (at !== undefined && compareJsonBytes(at.key, key) < 0) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
 /** Returns the page that contains a key, or would contain it. */
-export function pageOf(folder: TreeNode, key: JsonBytes): Page | undefined {
-  return folder.pages.find(({ end }) => end === undefined || compare(key, end) < 0);
+export function findPageForKey(folder: KeyTreeNode, key: JsonBytes): TreeNodePage | undefined {
+  return folder.pages.find(({ end }) => end === undefined || compareJsonBytes(key, end) < 0);
 }
 
-export function isWithin(key: JsonBytes, { start, end }: JsonRange): boolean {
-  return compare(key, start) >= 0 && (end === undefined || compare(key, end) < 0);
+export function isKeyInJsonRange(key: JsonBytes, { start, end }: JsonKeyRange): boolean {
+  return compareJsonBytes(key, start) >= 0 && (end === undefined || compareJsonBytes(key, end) < 0);
 }
 
 /** Returns the intersection of two ranges. A role may allow only a part of a folder. */
-export function common(a: JsonRange, b: JsonRange): JsonRange {
-  const start = compare(a.start, b.start) >= 0 ? a.start : b.start;
-  const end = a.end === undefined || (b.end !== undefined && compare(b.end, a.end) < 0) ? b.end : a.end;
+export function intersectJsonRanges(a: JsonKeyRange, b: JsonKeyRange): JsonKeyRange {
+  const start = compareJsonBytes(a.start, b.start) >= 0 ? a.start : b.start;
+  const end = a.end === undefined || (b.end !== undefined && compareJsonBytes(b.end, a.end) < 0) ? b.end : a.end;
   return { start, end };
 }
 
-export const isEverything = ({ start, end }: JsonRange): boolean => end === undefined && start === '';
+export const isWholeKeyspace = ({ start, end }: JsonKeyRange): boolean => end === undefined && start === '';
 
 /** Whether a range consists of all keys with its start as a prefix. */
-export function isPrefix({ start, end }: JsonRange): boolean {
-  return start !== '' && end !== undefined && sameBytes(below(start).end ?? '', end);
+export function isPrefixJsonRange({ start, end }: JsonKeyRange): boolean {
+  return start !== '' && end !== undefined && jsonBytesEqual(jsonPrefixRange(start).end ?? '', end);
 }

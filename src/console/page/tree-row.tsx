@@ -1,16 +1,16 @@
 /** A row of the tree: a folder, a key, or a line before or after the loaded ones. */
 import type { JSX } from 'preact';
 import type { JsonBytes } from '../protocol.ts';
-import { behindPrefix, plainText } from './bytes.ts';
-import { Bytes } from './parts.tsx';
-import { grouped, t } from './texts.ts';
-import type { Row } from './tree-model.ts';
-import { isEverything, isPrefix, type TreeNode } from './tree-node.ts';
+import { stripKeyPrefix, toDisplayString } from './bytes.ts';
+import { EscapedBytes } from './parts.tsx';
+import { formatThousands, t } from './texts.ts';
+import type { KeyTreeRow } from './tree-model.ts';
+import { isWholeKeyspace, isPrefixJsonRange, type KeyTreeNode } from './tree-node.ts';
 
 /** Height of a row, in pixels. The style sheet has the same number. */
-export const rowHeight = 28;
+export const treeRowHeightPx = 28;
 
-export interface Position {
+export interface SiblingPosition {
   /** From 1 on; undefined if nobody has counted the entries before it. */
   readonly at: number | undefined;
   /** -1 if the folder has more entries than are loaded. */
@@ -18,10 +18,10 @@ export interface Position {
 }
 
 export interface TreeRowProps {
-  readonly row: Row;
+  readonly row: KeyTreeRow;
   readonly index: number;
   /** The place among the entries of its folder, for screen readers: only visible rows are in the page. */
-  readonly position: Position;
+  readonly position: SiblingPosition;
   readonly prefix: JsonBytes;
   readonly active: boolean;
   readonly chosen: boolean;
@@ -35,7 +35,7 @@ export interface TreeRowProps {
 export function TreeRow({ row, index, position, prefix, active, chosen, selected, onClick, onSelect, onMenu }: TreeRowProps): JSX.Element {
   const { node, kind } = row;
   const depth = node.depth + (kind === 'node' ? 0 : 1);
-  const place = { top: `${index * rowHeight}px`, paddingLeft: `${1.7 + depth}rem` };
+  const place = { top: `${index * treeRowHeightPx}px`, paddingLeft: `${1.7 + depth}rem` };
   if (kind !== 'node')
     return (
       <div
@@ -60,7 +60,7 @@ export function TreeRow({ row, index, position, prefix, active, chosen, selected
     selected && 'selected',
     marked && 'marked',
   ];
-  const whole = isEverything(node.within) && node.folder;
+  const whole = isWholeKeyspace(node.within) && node.folder;
   return (
     <div
       id={`row-${index}`}
@@ -89,7 +89,7 @@ export function TreeRow({ row, index, position, prefix, active, chosen, selected
           class="pick"
           tabIndex={-1}
           checked={selected}
-          aria-label={t.tree.select(plainText(node.key))}
+          aria-label={t.tree.select(toDisplayString(node.key))}
           onClick={(event) => {
             event.stopPropagation();
             onSelect(event.shiftKey);
@@ -101,14 +101,14 @@ export function TreeRow({ row, index, position, prefix, active, chosen, selected
       </span>{' '}
       {node.folder && node.count !== undefined && node.count >= 0 && (
         <span class="count" id={`count-${index}`}>
-          {grouped(node.count)}
+          {formatThousands(node.count)}
         </span>
       )}
       <button
         type="button"
         class="plain actions"
         tabIndex={-1}
-        aria-label={t.tree.actions(plainText(node.key))}
+        aria-label={t.tree.actions(toDisplayString(node.key))}
         onClick={(event) => {
           event.stopPropagation();
           const { left, bottom } = event.currentTarget.getBoundingClientRect();
@@ -121,17 +121,17 @@ export function TreeRow({ row, index, position, prefix, active, chosen, selected
   );
 }
 
-function NodeName({ node, prefix }: { node: TreeNode; prefix: JsonBytes }): JSX.Element {
+function NodeName({ node, prefix }: { node: KeyTreeNode; prefix: JsonBytes }): JSX.Element {
   const { within, folder, parent, key } = node;
   if (parent !== undefined) {
-    const name = behindPrefix(key, prefix);
-    return name === '' ? <i>{t.tree.ownKey}</i> : <Bytes value={name} />;
+    const name = stripKeyPrefix(key, prefix);
+    return name === '' ? <i>{t.tree.ownKey}</i> : <EscapedBytes value={name} />;
   }
-  if (!folder || isPrefix(within)) return <Bytes value={key} />;
-  if (isEverything(within)) return <>{t.tree.root}</>;
+  if (!folder || isPrefixJsonRange(within)) return <EscapedBytes value={key} />;
+  if (isWholeKeyspace(within)) return <>{t.tree.root}</>;
   return (
     <>
-      <Bytes value={within.start} /> … {within.end !== undefined && <Bytes value={within.end} />}
+      <EscapedBytes value={within.start} /> … {within.end !== undefined && <EscapedBytes value={within.end} />}
     </>
   );
 }

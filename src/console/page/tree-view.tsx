@@ -6,26 +6,26 @@ import type { JSX, RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
 import { useActiveRow, useRowSelection } from './active-row.ts';
-import { idOf } from './bytes.ts';
-import type { Selection } from './selection.ts';
+import { jsonBytesMapKey } from './bytes.ts';
+import type { TreeSelection } from './selection.ts';
 import { t } from './texts.ts';
-import type { Row, TreeModel } from './tree-model.ts';
-import { placeOf, type TreeNode } from './tree-node.ts';
-import { type Position, rowHeight, TreeRow } from './tree-row.tsx';
+import type { KeyTreeRow, KeyTreeModel } from './tree-model.ts';
+import { sortedInsertionIndex, type KeyTreeNode } from './tree-node.ts';
+import { type SiblingPosition, treeRowHeightPx, TreeRow } from './tree-row.tsx';
 
 /** Distance between the edge of the tree and a menu that a key opened, in pixels. */
 const menuIndent = 60;
 /** Rows that are drawn above and below the visible ones. */
-const spareRows = 10;
+const overscanRows = 10;
 /** The next page is loaded when this many rows are left below the visible ones. */
 const loadAheadRows = 100;
 
 export interface TreeViewProps {
-  readonly model: TreeModel;
+  readonly model: KeyTreeModel;
   readonly chosen: JsonBytes | undefined;
-  readonly selection: Selection;
+  readonly selection: TreeSelection;
   readonly onChoose: (key: JsonBytes) => void;
-  readonly onMenu: (node: TreeNode, place: { readonly x: number; readonly y: number }) => void;
+  readonly onMenu: (node: KeyTreeNode, place: { readonly x: number; readonly y: number }) => void;
 }
 
 export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeViewProps): JSX.Element {
@@ -36,17 +36,17 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
   useEffect(() => loadAround(model, first, last));
   const [active, setActive] = useActiveRow(rows);
   const select = useRowSelection(rows, selection);
-  const chosenId = chosen === undefined ? '' : idOf(chosen);
+  const chosenId = chosen === undefined ? '' : jsonBytesMapKey(chosen);
   useEffect(() => {
     if (chosen !== undefined) void model.reveal(chosen);
   }, [model, chosenId]);
   useLayoutEffect(() => {
-    const wanted = model.takeWanted();
+    const wanted = model.takeScrollTarget();
     if (wanted < 0) return;
     setActive(wanted);
     scrollToRow(box.current, wanted);
   });
-  const choose = (row: Row | undefined): void => {
+  const choose = (row: KeyTreeRow | undefined): void => {
     if (row?.kind === 'more') void model.more(row.node);
     if (row?.kind === 'earlier') void model.jump(row.node, undefined);
     if (row?.kind !== 'node') return;
@@ -55,13 +55,13 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
   };
   const onKeyDown = (event: KeyboardEvent): void => {
     const row = rows[active];
-    const to = rowBehind(event.key, active, rows, pageRows(box.current));
+    const to = rowAfterKeyPress(event.key, active, rows, pageRows(box.current));
     if (to !== undefined) {
       setActive(to);
       scrollToRow(box.current, to);
     } else if ((event.key === 'ContextMenu' || event.key === 'm') && row?.kind === 'node') {
       const { left, top } = event.currentTarget instanceof Element ? event.currentTarget.getBoundingClientRect() : { left: 0, top: 0 };
-      onMenu(row.node, { x: left + menuIndent, y: top + (active + 1) * rowHeight - (box.current?.scrollTop ?? 0) });
+      onMenu(row.node, { x: left + menuIndent, y: top + (active + 1) * treeRowHeightPx - (box.current?.scrollTop ?? 0) });
     } else if (event.key === 'Enter') choose(row);
     else if (event.key === ' ') select(active, event.shiftKey);
     else if (row?.kind !== 'node' || !fold(model, row.node, event.key)) return;
@@ -78,7 +78,7 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
       aria-activedescendant={`row-${active}`}
       onKeyDown={onKeyDown}
     >
-      <div class="tree-rows" style={{ height: `${rows.length * rowHeight}px` }}>
+      <div class="tree-rows" style={{ height: `${rows.length * treeRowHeightPx}px` }}>
         {rows.slice(first, last).map((row, i) => (
           <TreeRow
             // A row that moves under the pointer takes no click that began on another.
@@ -88,7 +88,7 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
             position={positionOf(model, row)}
             prefix={row.node.parent === undefined ? '' : model.prefixOf(row.node.parent)}
             active={first + i === active}
-            chosen={row.kind === 'node' && !row.node.folder && chosenId === idOf(row.node.key)}
+            chosen={row.kind === 'node' && !row.node.folder && chosenId === jsonBytesMapKey(row.node.key)}
             selected={row.kind === 'node' && selection.has(row.node)}
             onClick={() => {
               setActive(first + i);
@@ -106,18 +106,18 @@ export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeVie
   );
 }
 
-function positionOf({ roots }: TreeModel, { kind, node }: Row): Position {
+function positionOf({ roots }: KeyTreeModel, { kind, node }: KeyTreeRow): SiblingPosition {
   const folder = kind === 'node' ? node.parent : node;
   if (folder === undefined) return { at: roots.indexOf(node) + 1, of: roots.length };
   const { children = [], from, next } = folder;
   if (kind === 'empty') return { at: 1, of: 1 };
   const isWhole = from === undefined && next === undefined && folder.children !== undefined;
-  const at = kind === 'node' ? placeOf(children, node.key) : children.length;
+  const at = kind === 'node' ? sortedInsertionIndex(children, node.key) : children.length;
   return { at: from === undefined ? at + 1 : undefined, of: isWhole ? children.length : -1 };
 }
 
 /** Draws the tree again when its model has changed. */
-function useRedraw(model: TreeModel): void {
+function useRedraw(model: KeyTreeModel): void {
   const [, draw] = useState(0);
   useEffect(() => {
     model.onChange = () => draw((n) => n + 1);
@@ -148,13 +148,13 @@ function useVisibleRows(box: RefObject<HTMLDivElement | null>, count: number): r
       element.removeEventListener('scroll', measure);
     };
   }, []);
-  const first = Math.max(0, Math.floor(view.top / rowHeight) - spareRows);
-  const last = Math.min(count, Math.ceil((view.top + view.height) / rowHeight) + spareRows);
+  const first = Math.max(0, Math.floor(view.top / treeRowHeightPx) - overscanRows);
+  const last = Math.min(count, Math.ceil((view.top + view.height) / treeRowHeightPx) + overscanRows);
   return [first, last];
 }
 
 /** Counts the visible folders, repeats reads that missed changes, and loads the next page. */
-function loadAround(model: TreeModel, first: number, last: number): void {
+function loadAround(model: KeyTreeModel, first: number, last: number): void {
   const { rows } = model;
   void model.count(rows.slice(first, last).flatMap((r) => (r.kind === 'node' ? [r.node] : [])));
   model.refresh(rows.slice(first, last));
@@ -163,7 +163,7 @@ function loadAround(model: TreeModel, first: number, last: number): void {
 }
 
 /** Returns the row that a pressed key moves to; undefined if it does not move. */
-function rowBehind(key: string, active: number, rows: readonly Row[], page: number): number | undefined {
+function rowAfterKeyPress(key: string, active: number, rows: readonly KeyTreeRow[], page: number): number | undefined {
   const row = rows[active];
   const node = row?.kind === 'node' ? row.node : undefined;
   if (key === 'ArrowLeft') {
@@ -187,27 +187,27 @@ function rowBehind(key: string, active: number, rows: readonly Row[], page: numb
  * Opens a folder with the right arrow, and closes it with the left one.
  * @returns whether the key has a meaning for this node
  */
-function fold(model: TreeModel, node: TreeNode, key: string): boolean {
+function fold(model: KeyTreeModel, node: KeyTreeNode, key: string): boolean {
   const opens = key === 'ArrowRight' && node.folder;
   if (opens) void model.open(node);
   if (key === 'ArrowLeft' && node.open) model.close(node);
   return opens || key === 'ArrowLeft';
 }
 
-function toggle(model: TreeModel, folder: TreeNode): void {
+function toggle(model: KeyTreeModel, folder: KeyTreeNode): void {
   if (folder.open) model.close(folder);
   else void model.open(folder);
 }
 
 /** The number of rows that a page key moves by. */
 function pageRows(box: HTMLDivElement | null): number {
-  return Math.max(1, Math.floor((box?.clientHeight ?? 0) / rowHeight) - 1);
+  return Math.max(1, Math.floor((box?.clientHeight ?? 0) / treeRowHeightPx) - 1);
 }
 
 /** Scrolls just far enough to make a row visible. */
 function scrollToRow(box: HTMLDivElement | null, index: number): void {
   if (box === null) return;
-  const top = index * rowHeight;
+  const top = index * treeRowHeightPx;
   if (top < box.scrollTop) box.scrollTop = top;
-  else if (top + rowHeight > box.scrollTop + box.clientHeight) box.scrollTop = top + rowHeight - box.clientHeight;
+  else if (top + treeRowHeightPx > box.scrollTop + box.clientHeight) box.scrollTop = top + treeRowHeightPx - box.clientHeight;
 }

@@ -4,19 +4,19 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Ask, Interrupted, RunningBatch } from '../protocol.ts';
-import { noteDeletion, progressText, useBatch, useInterrupted, useUnfollowed } from './batch.ts';
-import type { Feed } from './feed.ts';
-import { Bytes } from './parts.tsx';
-import type { Deletion } from './remove-dialog.tsx';
-import { ask } from './server.ts';
-import { grouped, t } from './texts.ts';
+import type { ConsoleParams, InterruptedBatch, RunningBatch } from '../protocol.ts';
+import { rememberDeletionForUndo, formatBatchProgress, useBatchRunner, useInterruptedBatches, useUntrackedBatches } from './batch.ts';
+import type { ChangeFeedClient } from './feed.ts';
+import { EscapedBytes } from './parts.tsx';
+import type { UndoableDeletion } from './remove-dialog.tsx';
+import { callConsoleApi } from './server.ts';
+import { formatThousands, t } from './texts.ts';
 
 /** Deletions of this page that can be undone at the same time. A further one replaces the oldest. */
 const offeredMax = 3;
 
-interface Offer {
-  readonly change: Interrupted;
+interface UndoOffer {
+  readonly change: InterruptedBatch;
   /** Whether a dialog of this page has begun the change; otherwise the server has named it. */
   readonly isOwn: boolean;
   /** `begun`: the user undoes or finishes it, and that has not ended. */
@@ -26,7 +26,7 @@ interface Offer {
 export interface UndoBars {
   readonly bars: JSX.Element;
   /** Adds the bar of a deletion. */
-  readonly add: (deletion: Deletion) => void;
+  readonly add: (deletion: UndoableDeletion) => void;
   /** An undo has begun, and not all its keys are back. */
   readonly begun: boolean;
 }
@@ -35,17 +35,17 @@ export interface UndoBars {
  * Shows a bar for each of the last deletions, and for each interrupted change. Earlier ones stay
  * while they are being undone: without its bar, an undo would stop halfway.
  */
-export function useUndoBars(feed: Feed): UndoBars {
-  const unfollowed = useUnfollowed(feed);
-  const [offers, setOffers] = useState<readonly Offer[]>([]);
-  useInterrupted(feed, (changes) =>
+export function useUndoBars(feed: ChangeFeedClient): UndoBars {
+  const unfollowed = useUntrackedBatches(feed);
+  const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
+  useInterruptedBatches(feed, (changes) =>
     setOffers((before) => {
       const kept = before.filter(({ change, isOwn, state }) => isOwn || state !== 'offered' || changes.some(({ id }) => id === change.id));
       const fresh = changes.filter(({ id }) => !kept.some(({ change }) => change.id === id));
       return [...kept, ...fresh.map((change) => ({ change, isOwn: false, state: 'offered' as const }))];
     }),
   );
-  const add = ({ id, ranges, seen, revision, done, end, lostKeys }: Deletion): void =>
+  const add = ({ id, ranges, seen, revision, done, end, lostKeys }: UndoableDeletion): void =>
     setOffers((before) => {
       const batch = { what: 'delete' as const, ranges, seen };
       const change = { id, batch, revision, done, end: end === true, returning: false, lostKeys };
@@ -55,12 +55,12 @@ export function useUndoBars(feed: Feed): UndoBars {
         { change, isOwn: true, state: 'offered' },
       ];
     });
-  const note = (id: string, state: Offer['state']): void =>
+  const note = (id: string, state: UndoOffer['state']): void =>
     setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, state } : one)));
-  const close = ({ id, batch, revision }: Interrupted): void => {
+  const close = ({ id, batch, revision }: InterruptedBatch): void => {
     setOffers((before) => before.filter(({ change }) => change.id !== id));
     // Without an answer, another page offers it again.
-    ask('forget', { batch, revision }).catch(() => undefined);
+    callConsoleApi('forget', { batch, revision }).catch(() => undefined);
   };
   return {
     add,
@@ -90,15 +90,15 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
   const stop = async (): Promise<void> => {
     setStopping(true);
     // Then the server offers to finish or undo it.
-    await ask('stop', { id }).finally(() => setStopping(false));
+    await callConsoleApi('stop', { id }).finally(() => setStopping(false));
   };
   return (
     <div class="undo bar" role="status">
       {t.batch.elsewhere[what](done)}
       <span class="mono">
-        <Bytes value={key} />
+        <EscapedBytes value={key} />
       </span>
-      {ranges > 1 && t.batch.more(grouped(ranges - 1))}
+      {ranges > 1 && t.batch.more(formatThousands(ranges - 1))}
       <button type="button" disabled={stopping} onClick={() => void stop()}>
         {t.batch.stop}
       </button>
@@ -107,7 +107,7 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
 }
 
 interface OfferBarProps {
-  readonly change: Interrupted;
+  readonly change: InterruptedBatch;
   /** Called with true when the user undoes or finishes the change, and with false when that has ended. */
   readonly onBegun: (begun: boolean) => void;
   readonly onClose: () => void;
@@ -115,17 +115,17 @@ interface OfferBarProps {
 
 function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
   const { batch, revision, returning } = change;
-  const { state, error, busy, run } = useBatch();
+  const { state, error, busy, run } = useBatchRunner();
   /** Whether the user undoes the change, or finishes it. */
   const [undoing, setUndoing] = useState(returning);
   const [lostKeys, setLostKeys] = useState(change.lostKeys);
   const isOver = !busy && state?.end === true;
   const isBack = isOver && undoing;
   const isWhole = change.end || (isOver && !undoing);
-  const carryOut = async (wanted: Ask<'carryOut'>, isUndo: boolean): Promise<void> => {
+  const carryOut = async (wanted: ConsoleParams<'carryOut'>, isUndo: boolean): Promise<void> => {
     setUndoing(isUndo);
     onBegun(true);
-    if (batch.what === 'delete') noteDeletion(change.id);
+    if (batch.what === 'delete') rememberDeletionForUndo(change.id);
     const last = await run(wanted);
     if (last?.end !== true) return;
     if (!isUndo) setLostKeys(last.lostKeys);
@@ -140,7 +140,7 @@ function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
     );
   const textOf = (): string => {
     const { done, lost } = state ?? { done: 0, lost: 0 };
-    if (busy) return progressText(state, undoing ? t.remove.undoing(done) : t.batch.soFar(done));
+    if (busy) return formatBatchProgress(state, undoing ? t.remove.undoing(done) : t.batch.soFar(done));
     if (isBack) return t.remove.back(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
     if (isOver) return t.batch.finished[batch.what](done) + (lost > 0 ? ` ${t.remove.left(lost)}` : '');
     if (undoing) return t.batch.notBack;
@@ -149,7 +149,7 @@ function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
   return (
     <div class="undo bar" role="status">
       {error === '' ? textOf() : errorText(error, change, undoing, state?.done ?? 0)}
-      <Named batch={batch} />
+      <BatchKeyNames batch={batch} />
       {!isBack && (!isWhole || batch.what === 'delete') && (
         <button type="button" disabled={busy} onClick={() => void undo()}>
           {t.remove.undo}
@@ -167,28 +167,28 @@ function OfferBar({ change, onBegun, onClose }: OfferBarProps): JSX.Element {
   );
 }
 
-function errorText(error: string, { batch }: Interrupted, undoing: boolean, done: number): string {
+function errorText(error: string, { batch }: InterruptedBatch, undoing: boolean, done: number): string {
   if (!error.includes('compacted')) return `${error} ${undoing ? t.remove.undoing(done) : t.batch.soFar(done)}`;
   if (batch.what === 'delete' && undoing) return t.remove.compacted;
   return undoing ? t.batch.notUndone : t.batch.notFinished;
 }
 
 /** The keys or folders of a change. */
-function Named({ batch }: Pick<Interrupted, 'batch'>): JSX.Element {
+function BatchKeyNames({ batch }: Pick<InterruptedBatch, 'batch'>): JSX.Element {
   const names = batch.what === 'delete' ? batch.ranges.map(({ start }) => start) : [batch.from, batch.to];
   const [first = '', second = ''] = names;
   return (
     <>
       <span class="mono">
-        <Bytes value={first} />
+        <EscapedBytes value={first} />
         {batch.what !== 'delete' && (
           <>
             {' → '}
-            <Bytes value={second} />
+            <EscapedBytes value={second} />
           </>
         )}
       </span>
-      {batch.what === 'delete' && names.length > 1 && t.batch.more(grouped(names.length - 1))}
+      {batch.what === 'delete' && names.length > 1 && t.batch.more(formatThousands(names.length - 1))}
     </>
   );
 }

@@ -1,14 +1,14 @@
 /** Dialogs for changes of users, roles and permissions. Each says whom the change affects. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Administration, Permission, Root } from '../protocol.ts';
-import { below } from './bytes.ts';
-import { Confirm } from './parts.tsx';
-import { ask } from './server.ts';
+import type { AuthChangeRequest, ConsolePermission, AccessRange } from '../protocol.ts';
+import { jsonPrefixRange } from './bytes.ts';
+import { ConfirmDialog } from './parts.tsx';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
 /** What a dialog changes. Its fields supply the rest. */
-export type Change =
+export type AuthDialogAction =
   | { readonly what: 'add-user' | 'add-role' }
   | { readonly what: 'set-password'; readonly name: string }
   | { readonly what: 'delete-user'; readonly name: string }
@@ -16,42 +16,42 @@ export type Change =
   | { readonly what: 'take-role'; readonly name: string; readonly role: string }
   | { readonly what: 'delete-role'; readonly role: string }
   | { readonly what: 'grant'; readonly role: string }
-  | { readonly what: 'revoke'; readonly role: string; readonly range: Root; readonly text: string }
+  | { readonly what: 'revoke'; readonly role: string; readonly range: AccessRange; readonly text: string }
   | { readonly what: 'switch'; readonly on: boolean };
 
-interface Filled {
+interface FormValues {
   readonly name: string;
   readonly password: string;
   readonly role: string;
-  readonly type: Permission['type'];
+  readonly type: ConsolePermission['type'];
   readonly key: string;
 }
 
 /** Reads a key, or with `*` at the end a prefix. */
-export function rangeFrom(text: string): Root {
-  return text.endsWith('*') ? below(text.slice(0, -1)) : { start: text, single: true };
+export function parsePermissionRange(text: string): AccessRange {
+  return text.endsWith('*') ? jsonPrefixRange(text.slice(0, -1)) : { start: text, single: true };
 }
 
 const dangerous: ReadonlySet<string> = new Set(['delete-user', 'delete-role', 'take-role', 'revoke']);
 
-export function ChangeDialog({ change, onClose }: { change: Change; onClose: (done: boolean) => void }): JSX.Element {
-  const [filled, setFilled] = useState<Filled>({
+export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction; onClose: (done: boolean) => void }): JSX.Element {
+  const [filled, setFilled] = useState<FormValues>({
     name: '',
     password: '',
     role: change.what === 'give-role' ? (change.roles[0] ?? '') : '',
     type: 'read',
     key: '',
   });
-  const fill = (part: Partial<Filled>): void => setFilled((before) => ({ ...before, ...part }));
-  const { title, about, button } = wordsOf(change);
+  const fill = (part: Partial<FormValues>): void => setFilled((before) => ({ ...before, ...part }));
+  const { title, about, button } = dialogTexts(change);
   return (
-    <Confirm
+    <ConfirmDialog
       title={title}
       about={about}
       button={button}
       danger={dangerous.has(change.what) || (change.what === 'switch' && !change.on)}
       run={async (gone) => {
-        await ask('administer', questionOf(change, filled), gone);
+        await callConsoleApi('administer', buildAuthRequest(change, filled), gone);
         return undefined;
       }}
       onClose={onClose}
@@ -59,14 +59,14 @@ export function ChangeDialog({ change, onClose }: { change: Change; onClose: (do
       <div class="fields">
         <Fields change={change} filled={filled} onFill={fill} />
       </div>
-    </Confirm>
+    </ConfirmDialog>
   );
 }
 
 interface FieldsProps {
-  readonly change: Change;
-  readonly filled: Filled;
-  readonly onFill: (part: Partial<Filled>) => void;
+  readonly change: AuthDialogAction;
+  readonly filled: FormValues;
+  readonly onFill: (part: Partial<FormValues>) => void;
 }
 
 function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
@@ -112,7 +112,7 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
         <>
           <label>
             {t.users.may}
-            <select value={filled.type} onChange={(event) => onFill({ type: event.currentTarget.value as Permission['type'] })}>
+            <select value={filled.type} onChange={(event) => onFill({ type: event.currentTarget.value as ConsolePermission['type'] })}>
               {Object.entries(t.users.types).map(([type, label]) => (
                 <option key={type} value={type}>
                   {label}
@@ -135,7 +135,7 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
   );
 }
 
-function wordsOf(change: Change): { readonly title: string; readonly about: string; readonly button: string } {
+function dialogTexts(change: AuthDialogAction): { readonly title: string; readonly about: string; readonly button: string } {
   const { changes } = t.users;
   switch (change.what) {
     case 'take-role':
@@ -155,8 +155,8 @@ function wordsOf(change: Change): { readonly title: string; readonly about: stri
   }
 }
 
-function questionOf(change: Change, { name, password, role, type, key }: Filled): Administration {
-  const permission = key === '' ? undefined : { type, range: rangeFrom(key) };
+function buildAuthRequest(change: AuthDialogAction, { name, password, role, type, key }: FormValues): AuthChangeRequest {
+  const permission = key === '' ? undefined : { type, range: parsePermissionRange(key) };
   switch (change.what) {
     case 'add-user':
       return { what: 'add-user', name, password, permission };

@@ -1,43 +1,43 @@
 /** Shows users, roles and their permissions. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { Answer, Me, Root } from '../protocol.ts';
-import { plainText } from './bytes.ts';
-import { Failed, Notice, usePolled } from './parts.tsx';
-import { ask } from './server.ts';
+import type { ConsoleResponse, CurrentUserInfo, AccessRange } from '../protocol.ts';
+import { toDisplayString } from './bytes.ts';
+import { ErrorNotice, Notice, usePolling } from './parts.tsx';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
-import { isEverything, isPrefix } from './tree-node.ts';
-import { type Change, ChangeDialog, rangeFrom } from './users-dialogs.tsx';
+import { isWholeKeyspace, isPrefixJsonRange } from './tree-node.ts';
+import { type AuthDialogAction, AuthChangeDialog, parsePermissionRange } from './users-dialogs.tsx';
 
-function rangeText(range: Root): string {
-  if (range.single === true) return plainText(range.start);
-  if (isEverything(range)) return t.users.all;
-  if (isPrefix(range)) return t.users.below(plainText(range.start));
-  return range.end === undefined ? t.users.from(plainText(range.start)) : t.users.between(plainText(range.start), plainText(range.end));
+function rangeText(range: AccessRange): string {
+  if (range.single === true) return toDisplayString(range.start);
+  if (isWholeKeyspace(range)) return t.users.all;
+  if (isPrefixJsonRange(range)) return t.users.below(toDisplayString(range.start));
+  return range.end === undefined ? t.users.from(toDisplayString(range.start)) : t.users.between(toDisplayString(range.start), toDisplayString(range.end));
 }
 
-type Found = Answer<'users'>;
+type UsersResponse = ConsoleResponse<'users'>;
 
 /** Each user and role in an answer costs a call. Other administrators' changes appear this fast. */
-const pauseMs = (found: Found | undefined): number => Math.max(5_000, 50 * ((found?.users.length ?? 0) + (found?.roles.length ?? 0)));
+const pauseMs = (found: UsersResponse | undefined): number => Math.max(5_000, 50 * ((found?.users.length ?? 0) + (found?.roles.length ?? 0)));
 
-type OnChange = ((change: Change) => void) | undefined;
+type OnChange = ((change: AuthDialogAction) => void) | undefined;
 
-export function UsersView({ me }: { me: Me }): JSX.Element {
-  const { value, error, reload } = usePolled((signal) => ask('users', {}, signal), pauseMs);
-  const [change, setChange] = useState<Change>();
-  const failed = error !== undefined && <Failed error={error} denied={t.users.denied} onAgain={reload} />;
+export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
+  const { value, error, reload } = usePolling((signal) => callConsoleApi('users', {}, signal), pauseMs);
+  const [change, setChange] = useState<AuthDialogAction>();
+  const failed = error !== undefined && <ErrorNotice error={error} denied={t.users.denied} onAgain={reload} />;
   if (value === undefined) return failed || <p class="quiet">{t.loading}</p>;
   const onChange = me.admin && !me.readOnly ? setChange : undefined;
   return (
     <div class="page">
       {failed}
       {!value.enabled && <Notice>{t.users.off}</Notice>}
-      {value.users.length > 0 && <MayForm users={value.users} change={change} />}
+      {value.users.length > 0 && <PermissionCheckForm users={value.users} change={change} />}
       <Users found={value} onChange={onChange} />
       <Roles found={value} onChange={onChange} />
       {change !== undefined && (
-        <ChangeDialog
+        <AuthChangeDialog
           change={change}
           onClose={() => {
             setChange(undefined);
@@ -50,7 +50,7 @@ export function UsersView({ me }: { me: Me }): JSX.Element {
   );
 }
 
-function Users({ found: { enabled, users, roles }, onChange }: { found: Found; onChange: OnChange }): JSX.Element {
+function Users({ found: { enabled, users, roles }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
   return (
     <>
       <div class="bar">
@@ -78,7 +78,7 @@ function Users({ found: { enabled, users, roles }, onChange }: { found: Found; o
               <span key={role} class="badge">
                 <bdi>{role}</bdi>
                 {onChange !== undefined && (
-                  <TakeButton
+                  <RevokeButton
                     label={t.users.changes['take-role'](name, role).title}
                     onClick={() => onChange({ what: 'take-role', name, role })}
                   />
@@ -89,8 +89,8 @@ function Users({ found: { enabled, users, roles }, onChange }: { found: Found; o
               <div class="bar small">
                 <button
                   type="button"
-                  onClick={() => onChange({ what: 'give-role', name, roles: rolesFor(own, roles) })}
-                  disabled={rolesFor(own, roles).length === 0}
+                  onClick={() => onChange({ what: 'give-role', name, roles: grantableRoles(own, roles) })}
+                  disabled={grantableRoles(own, roles).length === 0}
                 >
                   {t.users.giveRole}
                 </button>
@@ -110,12 +110,12 @@ function Users({ found: { enabled, users, roles }, onChange }: { found: Found; o
 }
 
 /** Returns the roles that a user does not have yet. Root can always be given, but is never proposed. */
-function rolesFor(own: readonly string[], roles: Found['roles']): readonly string[] {
+function grantableRoles(own: readonly string[], roles: UsersResponse['roles']): readonly string[] {
   const others = roles.map(({ name }) => name).filter((name) => name !== 'root');
   return [...others, 'root'].filter((name) => !own.includes(name));
 }
 
-function TakeButton({ label, onClick }: { label: string; onClick: () => void }): JSX.Element {
+function RevokeButton({ label, onClick }: { label: string; onClick: () => void }): JSX.Element {
   return (
     <button type="button" class="plain take" aria-label={label} title={label} onClick={onClick}>
       ✕
@@ -123,7 +123,7 @@ function TakeButton({ label, onClick }: { label: string; onClick: () => void }):
   );
 }
 
-function Roles({ found: { roles }, onChange }: { found: Found; onChange: OnChange }): JSX.Element {
+function Roles({ found: { roles }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
   return (
     <>
       <div class="bar">
@@ -146,7 +146,7 @@ function Roles({ found: { roles }, onChange }: { found: Found; onChange: OnChang
               <div key={i}>
                 {t.users.types[type]}: <bdi class="mono">{rangeText(range)}</bdi>
                 {onChange !== undefined && (
-                  <TakeButton
+                  <RevokeButton
                     label={t.users.changes.revoke(role, rangeText(range)).title}
                     onClick={() => onChange({ what: 'revoke', role, range, text: rangeText(range) })}
                   />
@@ -173,19 +173,19 @@ function Roles({ found: { roles }, onChange }: { found: Found; onChange: OnChang
 }
 
 /** @param props.change  the open dialog, which may change the answer */
-function MayForm({ users, change }: { users: Found['users']; change: Change | undefined }): JSX.Element {
+function PermissionCheckForm({ users, change }: { users: UsersResponse['users']; change: AuthDialogAction | undefined }): JSX.Element {
   const [chosen, setUser] = useState('');
   // The chosen user may have been deleted.
   const user = (users.find(({ name }) => name === chosen) ?? users[0])?.name ?? '';
   const [write, setWrite] = useState(false);
   const [key, setKey] = useState('');
   // A new object when the answer may be another: an old answer is not shown.
-  const question = useMemo(() => ({ user, range: rangeFrom(key), write }), [user, key, write, change]);
+  const question = useMemo(() => ({ user, range: parsePermissionRange(key), write }), [user, key, write, change]);
   const [answer, setAnswer] = useState<{ readonly to: object; readonly kind: 'good' | 'bad'; readonly text: string }>();
   const submit = async (): Promise<void> => {
     const to = question;
     try {
-      const { may, roles } = await ask('may', question);
+      const { may, roles } = await callConsoleApi('may', question);
       setAnswer(may ? { to, kind: 'good', text: t.users.yes(roles.join(', ')) } : { to, kind: 'bad', text: t.users.no });
     } catch (problem) {
       setAnswer({ to, kind: 'bad', text: (problem as Error).message });

@@ -1,19 +1,19 @@
 /** Shows a value in the form that suits it, or in a chosen one. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { JsonBytes, Pair, RenderKind, ValueKind } from '../protocol.ts';
-import { kindOf, piecesOf } from './forms.ts';
+import type { JsonBytes, JsonKeyValue, ServerDecodedFormat, ValueKind } from '../protocol.ts';
+import { guessTextLanguage, formatValueChunks } from './forms.ts';
 import { LongText } from './long-text.tsx';
 import { Notice } from './parts.tsx';
-import { ask } from './server.ts';
+import { callConsoleApi } from './server.ts';
 import { t } from './texts.ts';
 
 type Form = keyof typeof t.key.forms;
 
-function formsOf({ value }: Pair, kind: ValueKind): readonly Form[] {
+function availableFormats({ value }: JsonKeyValue, kind: ValueKind): readonly Form[] {
   if (kind === 'kubernetes') return ['kubernetes', 'hex', 'base64'];
   if (typeof value !== 'string') return ['hex', 'base64', 'proto'];
-  return kindOf(value) === 'json' ? ['json', 'text', 'yaml', 'hex', 'base64'] : ['text', 'hex', 'base64', 'proto'];
+  return guessTextLanguage(value) === 'json' ? ['json', 'text', 'yaml', 'hex', 'base64'] : ['text', 'hex', 'base64', 'proto'];
 }
 
 interface Proto {
@@ -24,8 +24,8 @@ interface Proto {
 /** The last schema is also used for the next key. */
 let lastProto: Proto = { schema: '', types: [], type: '' };
 
-export function ValueView({ pair, kind }: { pair: Pair; kind: ValueKind }): JSX.Element {
-  const forms = useMemo(() => formsOf(pair, kind), [pair]);
+export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind }): JSX.Element {
+  const forms = useMemo(() => availableFormats(pair, kind), [pair]);
   const [form, setForm] = useState<Form>(forms[0] ?? 'text');
   const [proto, setProto] = useState(lastProto);
   return (
@@ -50,16 +50,16 @@ export function ValueView({ pair, kind }: { pair: Pair; kind: ValueKind }): JSX.
         />
       )}
       {form === 'proto' || form === 'kubernetes' ? (
-        <Decoded value={pair.value} form={form} proto={proto} />
+        <DecodedValueView value={pair.value} form={form} proto={proto} />
       ) : (
-        <LongText key={form} pieces={piecesOf(pair.value, form)} />
+        <LongText key={form} pieces={formatValueChunks(pair.value, form)} />
       )}
     </div>
   );
 }
 
 /** Shows bytes that only the server can decode. */
-function Decoded({ value, form, proto }: { value: JsonBytes; form: RenderKind; proto: Proto }): JSX.Element {
+function DecodedValueView({ value, form, proto }: { value: JsonBytes; form: ServerDecodedFormat; proto: Proto }): JSX.Element {
   const [found, setFound] = useState<{ readonly json?: string; readonly text: string }>({ text: '' });
   const { schema, type } = proto;
   const ready = form !== 'proto' || type !== '';
@@ -67,14 +67,14 @@ function Decoded({ value, form, proto }: { value: JsonBytes; form: RenderKind; p
     if (!ready) return undefined;
     const stop = new AbortController();
     setFound({ text: t.loading });
-    ask('render', { value, as: form, ...(form === 'proto' ? { schema, type } : {}) }, stop.signal).then(
+    callConsoleApi('render', { value, as: form, ...(form === 'proto' ? { schema, type } : {}) }, stop.signal).then(
       ({ json }) => setFound({ json, text: '' }),
       (error: Error) => !stop.signal.aborted && setFound({ text: error.message }),
     );
     return () => stop.abort();
   }, [form, schema, type]);
   const { json, text } = found;
-  return <LongText key={json ?? text} pieces={json === undefined ? piecesOf(text, 'text') : piecesOf(json, 'yaml')} />;
+  return <LongText key={json ?? text} pieces={json === undefined ? formatValueChunks(text, 'text') : formatValueChunks(json, 'yaml')} />;
 }
 
 function ProtoPicker({ proto, onPick }: { proto: Proto; onPick: (proto: Proto) => void }): JSX.Element {
@@ -83,7 +83,7 @@ function ProtoPicker({ proto, onPick }: { proto: Proto; onPick: (proto: Proto) =
     if (file === undefined) return;
     const schema = await file.text();
     try {
-      const { types } = await ask('types', { schema });
+      const { types } = await callConsoleApi('types', { schema });
       setError('');
       onPick({ schema, types, type: types[0] ?? '' });
     } catch (problem) {

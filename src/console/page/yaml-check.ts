@@ -4,7 +4,7 @@
  * Resolves to the first error in the text, or undefined. A long text takes many seconds; `signal`
  * aborts the check.
  */
-export function yamlError(text: string, signal: AbortSignal): Promise<string | undefined> {
+export function findYamlSyntaxError(text: string, signal: AbortSignal): Promise<string | undefined> {
   const source = document.getElementById('yaml')?.textContent ?? '';
   const url = URL.createObjectURL(new Blob([source], { type: 'text/javascript' }));
   const worker = new Worker(url);

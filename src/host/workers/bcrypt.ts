@@ -1,7 +1,7 @@
 /** The bcrypt worker: hashes and compares passwords, one at a time, at low priority. */
 import { parentPort } from 'node:worker_threads';
-import { lowerPriority } from '../low-priority.ts';
-import { answerPasswordJob } from '../password-jobs.ts';
+import { lowerThreadPriority } from '../low-priority.ts';
+import { runPasswordJob } from '../password-jobs.ts';
 import type { PasswordJob } from '../password-worker.ts';
 
 /**
@@ -10,9 +10,9 @@ import type { PasswordJob } from '../password-worker.ts';
  */
 const niceness = 3;
 
-lowerPriority(niceness);
+lowerThreadPriority(niceness);
 
 const port = parentPort as NonNullable<typeof parentPort>;
 port.on('message', (job: PasswordJob) => {
-  port.postMessage(answerPasswordJob(job));
+  port.postMessage(runPasswordJob(job));
 });

@@ -2,13 +2,13 @@
  * Applies a configuration change to a configuration. The result is the new configuration, or the
  * reason for refusing the change.
  */
-import { ConfChangeTransition, ConfChangeType, noMember, type ConfChangeSingle, type ConfChangeV2, type MemberId } from '../types.ts';
-import { configProblem, isJoint, type Config } from './config.ts';
+import { ConfChangeTransition, ConfChangeType, noMemberId, type ConfChangeSingle, type ConfChangeV2, type MemberId } from '../types.ts';
+import { validateMembershipConfig, isJointConfig, type MembershipConfig } from './config.ts';
 
-export type Changed = { readonly config: Config; readonly refused: undefined } | { readonly config: undefined; readonly refused: string };
+export type ConfChangeResult = { readonly config: MembershipConfig; readonly refused: undefined } | { readonly config: undefined; readonly refused: string };
 
 /** Whether a change is empty, which requests to leave the joint configuration. */
-export function asksToLeave(change: ConfChangeV2): boolean {
+export function isLeaveJointChange(change: ConfChangeV2): boolean {
   return change.changes.length === 0 && change.transition === ConfChangeTransition.ConfChangeTransitionAuto;
 }
 
@@ -16,58 +16,58 @@ export function asksToLeave(change: ConfChangeV2): boolean {
  * Whether a change needs a joint configuration: it contains several changes, or explicitly requests
  * one.
  */
-export function entersJoint(change: ConfChangeV2): boolean {
+export function isEnterJointChange(change: ConfChangeV2): boolean {
   return change.transition !== ConfChangeTransition.ConfChangeTransitionAuto || change.changes.length > 1;
 }
 
-export function applyChange(config: Config, change: ConfChangeV2): Changed {
-  if (asksToLeave(change)) return leaveJoint(config);
-  if (entersJoint(change)) {
+export function applyChangeToConfig(config: MembershipConfig, change: ConfChangeV2): ConfChangeResult {
+  if (isLeaveJointChange(change)) return leaveJoint(config);
+  if (isEnterJointChange(change)) {
     return enterJoint(config, change.transition !== ConfChangeTransition.ConfChangeTransitionJointExplicit, change.changes);
   }
-  return simpleChange(config, change.changes);
+  return applySimpleConfChange(config, change.changes);
 }
 
 /** Applies a change of at most one voter, without a joint configuration. */
-export function simpleChange(config: Config, changes: readonly ConfChangeSingle[]): Changed {
-  if (changes.every((c) => c.nodeId === noMember)) return { config, refused: undefined };
-  if (isJoint(config)) return no('a simple change needs the joint configuration to be left first');
-  const next = draftOf(config);
+export function applySimpleConfChange(config: MembershipConfig, changes: readonly ConfChangeSingle[]): ConfChangeResult {
+  if (changes.every((c) => c.nodeId === noMemberId)) return { config, refused: undefined };
+  if (isJointConfig(config)) return refusedResult('a simple change needs the joint configuration to be left first');
+  const next = toDraft(config);
   const problem = applyAll(next, changes);
-  if (problem !== undefined) return no(problem);
+  if (problem !== undefined) return refusedResult(problem);
   let differing = 0;
   for (const id of next.voters) if (!config.voters.has(id)) differing++;
   for (const id of config.voters) if (!next.voters.has(id)) differing++;
-  if (differing > 1) return no('more than one voter changed without a joint configuration');
-  return checked(next);
+  if (differing > 1) return refusedResult('more than one voter changed without a joint configuration');
+  return validatedResult(next);
 }
 
 /**
  * Enters a joint configuration: the current voters become the outgoing half, and the changes apply
  * to the incoming half.
  */
-export function enterJoint(config: Config, autoLeave: boolean, changes: readonly ConfChangeSingle[]): Changed {
-  if (isJoint(config)) return no('already in a joint configuration');
-  if (config.voters.size === 0) return no('a configuration without voters cannot become joint');
-  const next = draftOf(config);
+export function enterJoint(config: MembershipConfig, autoLeave: boolean, changes: readonly ConfChangeSingle[]): ConfChangeResult {
+  if (isJointConfig(config)) return refusedResult('already in a joint configuration');
+  if (config.voters.size === 0) return refusedResult('a configuration without voters cannot become joint');
+  const next = toDraft(config);
   next.votersOutgoing = new Set(config.voters);
   const problem = applyAll(next, changes);
-  if (problem !== undefined) return no(problem);
+  if (problem !== undefined) return refusedResult(problem);
   next.autoLeave = autoLeave;
-  return checked(next);
+  return validatedResult(next);
 }
 
-export function leaveJoint(config: Config): Changed {
-  if (!isJoint(config)) return no('not in a joint configuration');
-  const next = draftOf(config);
+export function leaveJoint(config: MembershipConfig): ConfChangeResult {
+  if (!isJointConfig(config)) return refusedResult('not in a joint configuration');
+  const next = toDraft(config);
   for (const id of next.learnersNext) next.learners.add(id);
   next.learnersNext.clear();
   next.votersOutgoing.clear();
   next.autoLeave = false;
-  return checked(next);
+  return validatedResult(next);
 }
 
-interface Draft {
+interface ConfigDraft {
   voters: Set<MemberId>;
   votersOutgoing: Set<MemberId>;
   learners: Set<MemberId>;
@@ -75,7 +75,7 @@ interface Draft {
   autoLeave: boolean;
 }
 
-function draftOf(config: Config): Draft {
+function toDraft(config: MembershipConfig): ConfigDraft {
   return {
     voters: new Set(config.voters),
     votersOutgoing: new Set(config.votersOutgoing),
@@ -85,11 +85,11 @@ function draftOf(config: Config): Draft {
   };
 }
 
-function applyAll(draft: Draft, changes: readonly ConfChangeSingle[]): string | undefined {
+function applyAll(draft: ConfigDraft, changes: readonly ConfChangeSingle[]): string | undefined {
   for (const change of changes) {
     const id = change.nodeId;
     // A refused change is passed on without a member.
-    if (id === noMember) continue;
+    if (id === noMemberId) continue;
     switch (change.type) {
       case ConfChangeType.ConfChangeAddNode:
         draft.learners.delete(id);
@@ -116,17 +116,17 @@ function applyAll(draft: Draft, changes: readonly ConfChangeSingle[]): string | 
   return draft.voters.size === 0 ? 'the change would leave no voter' : undefined;
 }
 
-function remove(draft: Draft, id: MemberId): void {
+function remove(draft: ConfigDraft, id: MemberId): void {
   draft.voters.delete(id);
   draft.learners.delete(id);
   draft.learnersNext.delete(id);
 }
 
-function checked(config: Config): Changed {
-  const problem = configProblem(config);
-  return problem === undefined ? { config, refused: undefined } : no(problem);
+function validatedResult(config: MembershipConfig): ConfChangeResult {
+  const problem = validateMembershipConfig(config);
+  return problem === undefined ? { config, refused: undefined } : refusedResult(problem);
 }
 
-function no(refused: string): Changed {
+function refusedResult(refused: string): ConfChangeResult {
   return { config: undefined, refused };
 }

@@ -15,27 +15,27 @@ import { EntryType, type ConfChange, type ConfChangeSingle, type ConfChangeV2, t
 
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const out: number[] = [];
-  if (change.id !== 0n) field(out, 8, change.id);
-  field(out, 16, BigInt(change.type));
-  field(out, 24, change.nodeId);
-  return joined(out, 34, change.context);
+  if (change.id !== 0n) writeField(out, 8, change.id);
+  writeField(out, 16, BigInt(change.type));
+  writeField(out, 24, change.nodeId);
+  return appendContext(out, 34, change.context);
 }
 
 export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   const out: number[] = [];
-  field(out, 8, BigInt(change.transition));
+  writeField(out, 8, BigInt(change.transition));
   for (const single of change.changes) {
     const inner: number[] = [];
-    field(inner, 8, BigInt(single.type));
-    field(inner, 16, single.nodeId);
-    field(out, 18, BigInt(inner.length));
+    writeField(inner, 8, BigInt(single.type));
+    writeField(inner, 16, single.nodeId);
+    writeField(out, 18, BigInt(inner.length));
     for (const byte of inner) out.push(byte);
   }
-  return joined(out, 26, change.context);
+  return appendContext(out, 26, change.context);
 }
 
 /** Converts a version 1 change to the equivalent version 2 change. */
-export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
+export function toConfChangeV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
   if ('changes' in change) return change;
   return { transition: 0, changes: [{ type: change.type, nodeId: change.nodeId }], context: change.context };
 }
@@ -44,7 +44,7 @@ export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
  * The change in a configuration entry; undefined if the entry is of another type, or its data is
  * invalid.
  */
-export function changeOf(entry: Pick<Entry, 'Type' | 'Data'>): ConfChangeV2 | undefined {
+export function decodeConfChangeEntry(entry: Pick<Entry, 'Type' | 'Data'>): ConfChangeV2 | undefined {
   const reader = new Reader(entry.Data);
   if (entry.Type === EntryType.EntryConfChange) return readV1(reader);
   if (entry.Type === EntryType.EntryConfChangeV2) return readV2(reader);
@@ -150,13 +150,13 @@ class Reader {
   }
 }
 
-function field(out: number[], tag: number, value: bigint): void {
+function writeField(out: number[], tag: number, value: bigint): void {
   const bytes = new Uint8Array(10);
   out.push(tag, ...bytes.subarray(0, writeBigVarint(bytes, 0, value)));
 }
 
-function joined(head: number[], contextTag: number, context: Uint8Array): Uint8Array {
-  if (context.length > 0) field(head, contextTag, BigInt(context.length));
+function appendContext(head: number[], contextTag: number, context: Uint8Array): Uint8Array {
+  if (context.length > 0) writeField(head, contextTag, BigInt(context.length));
   const out = new Uint8Array(head.length + context.length);
   out.set(head);
   out.set(context, head.length);

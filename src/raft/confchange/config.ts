@@ -4,7 +4,7 @@
  */
 import type { ConfState, MemberId } from '../types.ts';
 
-export interface Config {
+export interface MembershipConfig {
   /** The voters; in a joint configuration, those of the incoming half. */
   readonly voters: ReadonlySet<MemberId>;
   /** Empty without a joint configuration. */
@@ -16,7 +16,7 @@ export interface Config {
   readonly autoLeave: boolean;
 }
 
-export const emptyConfig: Config = {
+export const emptyMembershipConfig: MembershipConfig = {
   voters: new Set(),
   votersOutgoing: new Set(),
   learners: new Set(),
@@ -24,17 +24,17 @@ export const emptyConfig: Config = {
   autoLeave: false,
 };
 
-export function isJoint(config: Config): boolean {
+export function isJointConfig(config: MembershipConfig): boolean {
   return config.votersOutgoing.size > 0;
 }
 
 /** All members, in ascending order of their ids. */
-export function membersOf(config: Config): MemberId[] {
+export function configMemberIds(config: MembershipConfig): MemberId[] {
   return sortedIds(new Set([...config.voters, ...config.votersOutgoing, ...config.learners, ...config.learnersNext]));
 }
 
 /** Converts a configuration to raft's ConfState, with ascending ids as in etcd. */
-export function confStateOf(config: Config): ConfState {
+export function configToConfState(config: MembershipConfig): ConfState {
   return {
     voters: sortedIds(config.voters),
     learners: sortedIds(config.learners),
@@ -45,7 +45,7 @@ export function confStateOf(config: Config): ConfState {
 }
 
 /** What is wrong with a configuration; undefined if it is valid. */
-export function configProblem(config: Config): string | undefined {
+export function validateMembershipConfig(config: MembershipConfig): string | undefined {
   for (const id of config.learners) {
     if (config.voters.has(id) || config.votersOutgoing.has(id)) return `${id.toString(16)} is learner and voter at once`;
   }
@@ -53,8 +53,8 @@ export function configProblem(config: Config): string | undefined {
     if (!config.votersOutgoing.has(id)) return `${id.toString(16)} is a learner to be, but no outgoing voter`;
     if (config.voters.has(id)) return `${id.toString(16)} is a learner to be, but an incoming voter`;
   }
-  if (!isJoint(config) && config.autoLeave) return 'automatic leave without a joint configuration';
-  if (config.voters.size === 0 && (config.learners.size > 0 || isJoint(config))) return 'no voters';
+  if (!isJointConfig(config) && config.autoLeave) return 'automatic leave without a joint configuration';
+  if (config.voters.size === 0 && (config.learners.size > 0 || isJointConfig(config))) return 'no voters';
   return undefined;
 }
 

@@ -1,17 +1,17 @@
 /** Converts the ConfState of a snapshot back to a configuration. */
 import type { ConfState } from '../types.ts';
-import type { Changed } from './changer.ts';
-import { configProblem, type Config } from './config.ts';
+import type { ConfChangeResult } from './changer.ts';
+import { validateMembershipConfig, type MembershipConfig } from './config.ts';
 
 /** Refuses a ConfState that no sequence of changes could have created. */
-export function restoreConfig(state: ConfState): Changed {
-  const config: Config = {
+export function configFromConfState(state: ConfState): ConfChangeResult {
+  const config: MembershipConfig = {
     voters: new Set(state.voters),
     votersOutgoing: new Set(state.votersOutgoing),
     learners: new Set(state.learners),
     learnersNext: new Set(state.learnersNext),
     autoLeave: state.autoLeave,
   };
-  const problem = configProblem(config);
+  const problem = validateMembershipConfig(config);
   return problem === undefined ? { config, refused: undefined } : { config: undefined, refused: problem };
 }

@@ -15,7 +15,7 @@ const scratchVotersMax = 16;
 const scratch = new Float64Array(scratchVotersMax);
 
 /** Number of voters that are a majority of `n`. */
-export function majorityOf(n: number): number {
+export function majoritySize(n: number): number {
   return Math.floor(n / 2) + 1;
 }
 
@@ -25,7 +25,7 @@ export function majorityOf(n: number): number {
  * @param acked  one index per voter; not changed
  * @returns Infinity without voters
  */
-export function majorityIndex(acked: readonly number[]): number {
+export function majorityCommittedIndex(acked: readonly number[]): number {
   const n = acked.length;
   if (n === 0) return Infinity;
   if (n === 1) return acked[0] ?? 0;
@@ -36,11 +36,11 @@ export function majorityIndex(acked: readonly number[]): number {
     for (; at > 0 && (sorted[at - 1] ?? 0) > value; at--) sorted[at] = sorted[at - 1] ?? 0;
     sorted[at] = value;
   }
-  return sorted[n - majorityOf(n)] ?? 0;
+  return sorted[n - majoritySize(n)] ?? 0;
 }
 
 /** Whether the votes so far decide the election: true is yes, false is no, undefined is not yet. */
-export function majorityVote(votes: readonly (boolean | undefined)[]): VoteResult {
+export function majorityVoteResult(votes: readonly (boolean | undefined)[]): VoteResult {
   const n = votes.length;
   if (n === 0) return 'won';
   let yes = 0;
@@ -49,7 +49,7 @@ export function majorityVote(votes: readonly (boolean | undefined)[]): VoteResul
     if (vote === true) yes++;
     else if (vote === false) no++;
   }
-  const needed = majorityOf(n);
+  const needed = majoritySize(n);
   if (yes >= needed) return 'won';
   return n - no >= needed ? 'pending' : 'lost';
 }

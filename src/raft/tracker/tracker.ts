@@ -2,16 +2,16 @@
  * The members of the current configuration and the progress of each. Counts commits, votes and
  * active members.
  */
-import { must } from '../../base/invariant.ts';
-import { confStateOf, emptyConfig, isJoint, membersOf, type Config } from '../confchange/config.ts';
-import { jointIndex, jointVote } from '../quorum/joint.ts';
+import { mustExist } from '../../base/invariant.ts';
+import { configToConfState, emptyMembershipConfig, isJointConfig, configMemberIds, type MembershipConfig } from '../confchange/config.ts';
+import { jointCommittedIndex, jointVoteResult } from '../quorum/joint.ts';
 import type { VoteResult } from '../quorum/majority.ts';
 import type { ConfState, MemberId } from '../types.ts';
 import { Progress } from './progress.ts';
 
 export class ProgressTracker {
   readonly #maxInflightMsgs: number;
-  #config: Config = emptyConfig;
+  #config: MembershipConfig = emptyMembershipConfig;
   #byId: ReadonlyMap<MemberId, Progress> = new Map();
   #all: readonly Progress[] = [];
   #incoming: readonly Progress[] = [];
@@ -21,7 +21,7 @@ export class ProgressTracker {
     this.#maxInflightMsgs = maxInflightMsgs;
   }
 
-  get config(): Config {
+  get config(): MembershipConfig {
     return this.#config;
   }
 
@@ -39,7 +39,7 @@ export class ProgressTracker {
   }
 
   get isJoint(): boolean {
-    return isJoint(this.#config);
+    return isJointConfig(this.#config);
   }
 
   /** Whether there is only one voter. */
@@ -48,7 +48,7 @@ export class ProgressTracker {
   }
 
   /** Whether there are two voters, which must agree on everything. */
-  get isPair(): boolean {
+  get hasTwoVoters(): boolean {
     return this.#incoming.length === 2 && this.#outgoing.length === 0;
   }
 
@@ -58,16 +58,16 @@ export class ProgressTracker {
   }
 
   confState(): ConfState {
-    return confStateOf(this.#config);
+    return configToConfState(this.#config);
   }
 
   /**
    * Adopts a new configuration. Existing members keep their progress; new ones are probed from
    * `lastIndex`.
    */
-  adopt(config: Config, lastIndex: number): void {
+  adopt(config: MembershipConfig, lastIndex: number): void {
     const byId = new Map<MemberId, Progress>();
-    for (const id of membersOf(config)) {
+    for (const id of configMemberIds(config)) {
       const isLearner = config.learners.has(id);
       const progress = this.#byId.get(id) ?? new Progress(id, lastIndex, isLearner, this.#maxInflightMsgs);
       progress.isLearner = isLearner;
@@ -76,7 +76,7 @@ export class ProgressTracker {
     this.#config = config;
     this.#byId = byId;
     this.#all = [...byId.values()];
-    const member = (id: MemberId): Progress => must(byId.get(id), 'every voter has a progress');
+    const member = (id: MemberId): Progress => mustExist(byId.get(id), 'every voter has a progress');
     this.#incoming = [...config.voters].map(member);
     this.#outgoing = [...config.votersOutgoing].map(member);
   }
@@ -90,7 +90,7 @@ export class ProgressTracker {
 
   /** The highest value of `of` that a quorum has reached; Infinity without voters. */
   quorumIndex(of: (progress: Progress) => number): number {
-    return jointIndex(this.#incoming.map(of), this.#outgoing.map(of));
+    return jointCommittedIndex(this.#incoming.map(of), this.#outgoing.map(of));
   }
 
   clearVotes(): void {
@@ -116,12 +116,12 @@ export class ProgressTracker {
   }
 
   voteResult(): VoteResult {
-    return jointVote(this.#incoming.map(voteOf), this.#outgoing.map(voteOf));
+    return jointVoteResult(this.#incoming.map(voteOf), this.#outgoing.map(voteOf));
   }
 
   /** Whether a quorum has responded since the marks were cleared. */
   isQuorumActive(): boolean {
-    return jointVote(this.#incoming.map(activeOf), this.#outgoing.map(activeOf)) === 'won';
+    return jointVoteResult(this.#incoming.map(activeOf), this.#outgoing.map(activeOf)) === 'won';
   }
 }
 

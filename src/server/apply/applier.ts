@@ -11,8 +11,8 @@
  * later turn (`txn/steps.ts`). Until it ends, nothing else is applied, and readers see the state
  * before it.
  */
-import { oneKey } from '../../store/key-ranges.ts';
-import { thrownRevisionStatus } from '../txn/revision-status.ts';
+import { singleKeyRange } from '../../store/key-ranges.ts';
+import { readErrorStatusOrThrow } from '../txn/revision-status.ts';
 import {
   AlarmRequest_AlarmAction,
   AlarmResponse,
@@ -28,34 +28,34 @@ import {
   type RangeRequest,
   type TxnRequest,
 } from '../../api/gen/etcdserverpb.ts';
-import { Writer } from '../../api/proto-io.ts';
+import { ProtoWriter } from '../../api/proto-io.ts';
 import { errors, type Status } from '../../api/status.ts';
-import { must } from '../../base/invariant.ts';
+import { mustExist } from '../../base/invariant.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { Cluster } from '../membership/cluster.ts';
-import { AwaitedRowError, type MvccStore } from '../mvcc/types.ts';
+import type { ClusterMembership } from '../membership/cluster.ts';
+import { RowRepairPendingError, type MvccStore } from '../mvcc/types.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
 import type { Backend } from '../../store/backend.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
 import {
-  countsAsTxn,
-  deleteCalls,
+  countsInTxnMetric,
+  countDeleteStoreOps,
   type DeleteOutcome,
-  deleteRange,
-  put,
-  putCalls,
+  executeDeleteRange,
+  executePut,
+  countPutStoreOps,
   type PutOutcome,
-  readTxn,
-  writeDeleteOutcome,
-  writeTxn,
+  executeReadTxn,
+  writeDeleteRangeResponse,
+  executeWriteTxn,
   type TxnOutcome,
-  type TxnScope,
+  type TxnCheckContext,
 } from '../txn/execute.ts';
-import { encodeRangeAnswer, rangeAnswer, rangeQuery } from '../txn/range.ts';
-import { keysPerStep, noPause, type Pace, type Steps } from '../txn/steps.ts';
-import { leaseGrantCostBytes, putCost, txnCost, type BackendQuota } from './quota.ts';
+import { encodeRangeResponseParts, buildRangeResponse, toRangeQuery } from '../txn/range.ts';
+import { keysPerStep, unlimitedTimeSlice, type TimeSliceBudget, type PausableSteps } from '../txn/steps.ts';
+import { leaseGrantCostBytes, putQuotaCost, txnQuotaCost, type BackendQuota } from './quota.ts';
 import type { ApplyResult, AuthInfo } from '../../api/proposal.ts';
 
 export interface ApplierDeps {
@@ -64,7 +64,7 @@ export interface ApplierDeps {
   readonly lessor: Lessor;
   readonly alarms: AlarmStore;
   readonly auth: AuthStore;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
   readonly quota: BackendQuota;
   /**
    * Whether the CORRUPT alarm only concerns damaged rows of this member, which still serves all
@@ -73,17 +73,17 @@ export interface ApplierDeps {
   readonly servesDamaged?: (() => boolean) | undefined;
 }
 
-export class Applier implements TxnScope {
+export class Applier implements TxnCheckContext {
   readonly #kv: MvccStore;
   readonly #backend: Pick<Backend, 'leaseKeys'>;
   readonly #lessor: Lessor;
   readonly #alarms: AlarmStore;
   readonly #auth: AuthStore;
-  readonly #cluster: Cluster;
+  readonly #cluster: ClusterMembership;
   readonly #quota: BackendQuota;
-  readonly #servesDamaged: () => boolean;
+  readonly #servesCorruptRows: () => boolean;
   /** The request that is being applied and has paused. */
-  #work: Steps<ApplyResult> | undefined;
+  #work: PausableSteps<ApplyResult> | undefined;
 
   constructor(deps: ApplierDeps) {
     this.#kv = deps.kv;
@@ -93,7 +93,7 @@ export class Applier implements TxnScope {
     this.#auth = deps.auth;
     this.#cluster = deps.cluster;
     this.#quota = deps.quota;
-    this.#servesDamaged = deps.servesDamaged ?? (() => false);
+    this.#servesCorruptRows = deps.servesDamaged ?? (() => false);
   }
 
   /**
@@ -101,7 +101,7 @@ export class Applier implements TxnScope {
    * client can cause.
    */
   apply(request: InternalRaftRequest): ApplyResult {
-    return must(this.begin(request, noPause), 'without a pause a request is applied at once');
+    return mustExist(this.begin(request, unlimitedTimeSlice), 'without a pause a request is applied at once');
   }
 
   /**
@@ -109,18 +109,18 @@ export class Applier implements TxnScope {
    *
    * @returns undefined if `pace` ended the turn first: then call `goOn` before anything else is
    * applied
-   * @throws AwaitedRowError if the request needs a row that is being fetched from another member.
+   * @throws RowRepairPendingError if the request needs a row that is being fetched from another member.
    * It has had no effect: begin it again before anything else is applied
    */
-  begin(request: InternalRaftRequest, pace: Pace): ApplyResult | undefined {
+  begin(request: InternalRaftRequest, pace: TimeSliceBudget): ApplyResult | undefined {
     const refused = this.#alarmRefusal(request);
-    if (refused !== undefined) return failed(refused);
+    if (refused !== undefined) return errorResult(refused);
     if (this.#auth.enabled) {
-      const denied = this.#auth.check(authInfoOf(request), request);
-      if (denied !== undefined) return failed(denied);
+      const denied = this.#auth.check(proposerAuthInfo(request), request);
+      if (denied !== undefined) return errorResult(denied);
     }
     if (request.put !== undefined) return this.#put(request.put);
-    this.#work = this.#longWork(request, pace);
+    this.#work = this.#startLongRequest(request, pace);
     return this.#work === undefined ? this.#applyShort(request) : this.goOn();
   }
 
@@ -134,7 +134,7 @@ export class Applier implements TxnScope {
    * AwaitedRowError as `begin` does
    */
   goOn(): ApplyResult | undefined {
-    const step = must(this.#work, 'there is a request that paused').next();
+    const step = mustExist(this.#work, 'there is a request that paused').next();
     if (step.done !== true) {
       this.#kv.pauseWrite();
       return undefined;
@@ -144,7 +144,7 @@ export class Applier implements TxnScope {
   }
 
   /** Starts a request whose work grows with the number of keys. */
-  #longWork(request: InternalRaftRequest, pace: Pace): Steps<ApplyResult> | undefined {
+  #startLongRequest(request: InternalRaftRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> | undefined {
     if (request.txn !== undefined) return isReadOnlyTxn(request.txn) ? undefined : this.#txn(request.txn, pace);
     if (request.deleteRange !== undefined) return this.#deleteRange(request.deleteRange, pace);
     if (request.leaseRevoke !== undefined) return this.#leaseRevoke(request.leaseRevoke, pace);
@@ -175,7 +175,7 @@ export class Applier implements TxnScope {
     if (request.downgradeVersionTest !== undefined) return this.#done();
     if (isAuthRequest(request)) {
       const result = this.#auth.apply(request);
-      return result.error === undefined ? atRev(this.#kv.currentRev, result) : result;
+      return result.error === undefined ? withRevision(this.#kv.currentRev, result) : result;
     }
     // An empty entry, or one of a newer schema, has no effect, as in etcd.
     return this.#done();
@@ -187,12 +187,12 @@ export class Applier implements TxnScope {
    */
   readTxn(request: TxnRequest): ApplyResult {
     try {
-      const outcome = readTxn(this.#kv, request, this);
-      return outcome.error === undefined ? succeeded(this.#kv.currentRev, [outcome.body]) : failed(outcome.error);
+      const outcome = executeReadTxn(this.#kv, request, this);
+      return outcome.error === undefined ? successResult(this.#kv.currentRev, [outcome.body]) : errorResult(outcome.error);
     } catch (error) {
       // The revisions were checked before. If one was compacted nevertheless, the request fails,
       // not the member.
-      return failed(thrownRevisionStatus(error));
+      return errorResult(readErrorStatusOrThrow(error));
     }
   }
 
@@ -210,39 +210,39 @@ export class Applier implements TxnScope {
   }
 
   counted(operations: number): void {
-    if (countsAsTxn(operations)) this.#kv.stats.txns++;
+    if (countsInTxnMetric(operations)) this.#kv.stats.txns++;
   }
 
   #alarmRefusal(request: InternalRaftRequest): Status | undefined {
-    if (this.#alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(request) && !this.#servesDamaged()) return errors.corrupt;
+    if (this.#alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(request) && !this.#servesCorruptRows()) return errors.corrupt;
     if (this.#alarms.isRaised(AlarmType.NOSPACE)) {
       if (request.put !== undefined || request.leaseGrant !== undefined) return errors.noSpace;
       // Count the whole request, whichever branch is taken.
-      if (request.txn !== undefined && txnCost(request.txn) !== 0) return errors.noSpace;
+      if (request.txn !== undefined && txnQuotaCost(request.txn) !== 0) return errors.noSpace;
     }
     return undefined;
   }
 
   #put(r: PutRequest): ApplyResult {
-    if (r.lease !== 0n && !this.#lessor.has(r.lease)) return failed(errors.leaseNotFound);
-    const room = this.#quota.available(putCost(r));
+    if (r.lease !== 0n && !this.#lessor.has(r.lease)) return errorResult(errors.leaseNotFound);
+    const room = this.#quota.available(putQuotaCost(r));
     const write = this.#kv.write();
     let rev: number;
     let body = noBody;
     if (r.prevKv || r.ignoreValue || r.ignoreLease) {
       let outcome: PutOutcome;
       try {
-        outcome = put(write, r);
+        outcome = executePut(write, r);
       } catch (error) {
-        return withoutEffect(write, error);
+        return abortBeforeWrite(write, error);
       }
       if (outcome.error !== undefined) {
         write.end();
-        return failed(outcome.error);
+        return errorResult(outcome.error);
       }
       rev = outcome.rev;
       if (outcome.prev !== undefined) body = prevKvBody(outcome.prev);
-      this.counted(putCalls(r));
+      this.counted(countPutStoreOps(r));
     } else {
       try {
         rev = write.put(r.key, r.value, r.lease);
@@ -252,45 +252,45 @@ export class Applier implements TxnScope {
       }
     }
     write.end();
-    return room ? succeeded(rev, body) : failed(errors.noSpace);
+    return room ? successResult(rev, body) : errorResult(errors.noSpace);
   }
 
-  *#deleteRange(r: DeleteRangeRequest, pace: Pace): Steps<ApplyResult> {
+  *#deleteRange(r: DeleteRangeRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> {
     const write = this.#kv.write();
     let outcome: DeleteOutcome;
     try {
-      outcome = yield* deleteRange(write, r, pace);
+      outcome = yield* executeDeleteRange(write, r, pace);
     } catch (error) {
-      return withoutEffect(write, error);
+      return abortBeforeWrite(write, error);
     }
-    const w = new Writer(64);
-    yield* writeDeleteOutcome(outcome, w, pace);
+    const w = new ProtoWriter(64);
+    yield* writeDeleteRangeResponse(outcome, w, pace);
     write.end();
-    this.counted(deleteCalls(r));
-    return succeeded(outcome.rev, [w.buf.subarray(0, w.pos)]);
+    this.counted(countDeleteStoreOps(r));
+    return successResult(outcome.rev, [w.buf.subarray(0, w.pos)]);
   }
 
-  *#txn(r: TxnRequest, pace: Pace): Steps<ApplyResult> {
-    const room = this.#quota.available(txnCost(r));
+  *#txn(r: TxnRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> {
+    const room = this.#quota.available(txnQuotaCost(r));
     const write = this.#kv.write();
     let outcome: TxnOutcome;
     try {
-      outcome = yield* writeTxn(write, r, this, pace);
+      outcome = yield* executeWriteTxn(write, r, this, pace);
     } catch (error) {
-      return withoutEffect(write, error);
+      return abortBeforeWrite(write, error);
     }
     write.end();
-    if (outcome.error !== undefined) return failed(outcome.error);
-    if (write.damaged !== undefined) return failed(thrownRevisionStatus(write.damaged));
-    return room ? succeeded(this.#kv.currentRev, [outcome.body]) : failed(errors.noSpace);
+    if (outcome.error !== undefined) return errorResult(outcome.error);
+    if (write.damaged !== undefined) return errorResult(readErrorStatusOrThrow(write.damaged));
+    return room ? successResult(this.#kv.currentRev, [outcome.body]) : errorResult(errors.noSpace);
   }
 
   #range(r: RangeRequest): ApplyResult {
     try {
-      const result = this.#kv.range(rangeQuery(r));
-      return succeeded(result.rev, encodeRangeAnswer(rangeAnswer(r, result)));
+      const result = this.#kv.range(toRangeQuery(r));
+      return successResult(result.rev, encodeRangeResponseParts(buildRangeResponse(r, result)));
     } catch (error) {
-      return failed(thrownRevisionStatus(error));
+      return errorResult(readErrorStatusOrThrow(error));
     }
   }
 
@@ -303,7 +303,7 @@ export class Applier implements TxnScope {
         for (const fn of waiting.splice(0)) fn();
       });
     } catch (error) {
-      return failed(thrownRevisionStatus(error));
+      return errorResult(readErrorStatusOrThrow(error));
     }
     const whenCompacted = (fn: () => void): void => {
       if (finished) fn();
@@ -315,24 +315,24 @@ export class Applier implements TxnScope {
   #leaseGrant(r: LeaseGrantRequest): ApplyResult {
     const room = this.#quota.available(leaseGrantCostBytes);
     const { error, lease } = this.#lessor.grant(r.ID, r.TTL);
-    if (error !== undefined) return failed(error);
-    if (!room) return failed(errors.noSpace);
-    return succeeded(this.#kv.currentRev, [LeaseGrantResponse.encode({ ID: r.ID, TTL: lease?.ttl ?? 0 })]);
+    if (error !== undefined) return errorResult(error);
+    if (!room) return errorResult(errors.noSpace);
+    return successResult(this.#kv.currentRev, [LeaseGrantResponse.encode({ ID: r.ID, TTL: lease?.ttl ?? 0 })]);
   }
 
   /**
    * Deletes the lease and all keys attached to it in one revision, in the order of keys. Without
    * keys, the revision does not change (G-L-3).
    */
-  *#leaseRevoke(r: LeaseRevokeRequest, pace: Pace): Steps<ApplyResult> {
-    if (!this.#lessor.has(r.ID)) return failed(errors.leaseNotFound);
+  *#leaseRevoke(r: LeaseRevokeRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> {
+    if (!this.#lessor.has(r.ID)) return errorResult(errors.leaseNotFound);
     let keys = this.#backend.leaseKeys(r.ID, keysPerStep);
     if (keys.length !== 0) {
       const write = this.#kv.write();
       let deleted = 0;
       // A deleted key is no longer attached, so the remaining keys are now the first ones.
       while (keys.length !== 0) {
-        for (const key of keys) write.deleteRange(oneKey(key));
+        for (const key of keys) write.deleteRange(singleKeyRange(key));
         deleted += keys.length;
         if (keys.length < keysPerStep) break;
         if (pace.isOver()) yield;
@@ -342,13 +342,13 @@ export class Applier implements TxnScope {
       this.counted(deleted);
     }
     const error = this.#lessor.revoke(r.ID);
-    return error === undefined ? this.#done() : failed(error);
+    return error === undefined ? this.#done() : errorResult(error);
   }
 
   #leaseCheckpoint(r: LeaseCheckpointRequest): ApplyResult {
     for (const c of r.checkpoints) {
       const error = this.#lessor.checkpoint(c.ID, c.remainingTTL);
-      if (error !== undefined) return failed(error);
+      if (error !== undefined) return errorResult(error);
     }
     return this.#done();
   }
@@ -364,17 +364,17 @@ export class Applier implements TxnScope {
     }
     if (alarms.length === 0) return this.#done();
     const members = alarms.map((a) => ({ memberID: a.memberId, alarm: a.alarm }));
-    return succeeded(this.#kv.currentRev, [AlarmResponse.encode({ alarms: members })]);
+    return successResult(this.#kv.currentRev, [AlarmResponse.encode({ alarms: members })]);
   }
 
   #done(): ApplyResult {
-    return succeeded(this.#kv.currentRev, noBody);
+    return successResult(this.#kv.currentRev, noBody);
   }
 }
 
 const noBody: readonly Uint8Array[] = [];
 
-function succeeded(rev: number, body: readonly Uint8Array[]): ApplyResult {
+function successResult(rev: number, body: readonly Uint8Array[]): ApplyResult {
   return { error: undefined, rev, body, whenCompacted: undefined };
 }
 
@@ -382,7 +382,7 @@ function succeeded(rev: number, body: readonly Uint8Array[]): ApplyResult {
  * Adds a revision to an answer. Does not read the body, since a token is signed only when the
  * answer is sent.
  */
-function atRev(rev: number, result: ApplyResult): ApplyResult {
+function withRevision(rev: number, result: ApplyResult): ApplyResult {
   return {
     error: undefined,
     rev,
@@ -393,14 +393,14 @@ function atRev(rev: number, result: ApplyResult): ApplyResult {
   };
 }
 
-/** Ends a request that met an error before its first write. @throws AwaitedRowError */
-function withoutEffect(write: WriteTxn, error: unknown): ApplyResult {
+/** Ends a request that met an error before its first write. @throws RowRepairPendingError */
+function abortBeforeWrite(write: WriteTxn, error: unknown): ApplyResult {
   write.end();
-  if (error instanceof AwaitedRowError) throw error;
-  return failed(thrownRevisionStatus(error));
+  if (error instanceof RowRepairPendingError) throw error;
+  return errorResult(readErrorStatusOrThrow(error));
 }
 
-function failed(error: Status): ApplyResult {
+function errorResult(error: Status): ApplyResult {
   return { error, rev: 0, body: noBody, whenCompacted: undefined };
 }
 
@@ -408,14 +408,14 @@ function failed(error: Status): ApplyResult {
  * The user who proposed an entry; undefined for an entry without a header, which members propose on
  * their own.
  */
-export function authInfoOf(request: InternalRaftRequest): AuthInfo | undefined {
+export function proposerAuthInfo(request: InternalRaftRequest): AuthInfo | undefined {
   const header = request.header;
   return header === undefined ? undefined : { username: header.username, revision: header.authRevision };
 }
 
 /** `prev_kv` 2 of a PutResponse. */
 function prevKvBody(row: Uint8Array): readonly Uint8Array[] {
-  const w = new Writer(8);
+  const w = new ProtoWriter(8);
   w.varint32(18);
   w.varint32(row.length);
   return [w.buf.subarray(0, w.pos), row];

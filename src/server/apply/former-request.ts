@@ -5,11 +5,11 @@
  * entries are skipped, as in etcd 3.7.4. Any other request of that API wrote keys of the former
  * store, which no current etcd has.
  */
-import { Reader } from '../../api/proto-io.ts';
+import { ProtoReader } from '../../api/proto-io.ts';
 import { utf8Text } from '../../base/bytes.ts';
 
 /** The entry changed the former store, so this member cannot apply it and must stop. */
-export class FormerRequestError extends Error {
+export class V2RequestError extends Error {
   readonly code = 'former-request';
 
   constructor(method: string, path: string) {
@@ -24,7 +24,7 @@ export class FormerRequestError extends Error {
  * Whether an entry contains a request of the former API. etcd 3.5 stored it in field 2; in entries
  * of etcd 2, field 2 is the method. No other entry has this field.
  */
-export function isFormerRequest(data: Uint8Array): boolean {
+export function isV2Request(data: Uint8Array): boolean {
   for (let at = 0; at < data.length;) {
     const tag = data[at++] as number;
     if (tag === 0x12) return true;
@@ -38,12 +38,12 @@ export function isFormerRequest(data: Uint8Array): boolean {
 /**
  * Paths of member attributes and of the cluster version. etcd 3.5 wrote nothing else on its own.
  */
-const ownPath = /^\/0\/(?:members\/[0-9a-fA-F]{1,16}\/attributes|version)$/;
+const internalV2Path = /^\/0\/(?:members\/[0-9a-fA-F]{1,16}\/attributes|version)$/;
 
-/** Skips a request that etcd 3.5 wrote on its own. @throws FormerRequestError for any other */
-export function passFormerRequest(data: Uint8Array): void {
+/** Skips a request that etcd 3.5 wrote on its own. @throws V2RequestError for any other */
+export function skipInternalV2Request(data: Uint8Array): void {
   const texts = ['', ''];
-  const r = new Reader(data);
+  const r = new ProtoReader(data);
   try {
     while (r.pos < data.length) {
       const tag = r.varint32();
@@ -56,5 +56,5 @@ export function passFormerRequest(data: Uint8Array): void {
     texts[0] = 'unknown';
   }
   const [method = '', path = ''] = texts;
-  if (method !== 'PUT' || !ownPath.test(path)) throw new FormerRequestError(method, path);
+  if (method !== 'PUT' || !internalV2Path.test(path)) throw new V2RequestError(method, path);
 }

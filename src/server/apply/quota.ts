@@ -13,7 +13,7 @@ export const putOverheadBytes = 256;
 /** Bytes that a lease grant costs. */
 export const leaseGrantCostBytes = 64;
 
-export function putCost(r: PutRequest): number {
+export function putQuotaCost(r: PutRequest): number {
   return putOverheadBytes + r.key.length + r.value.length;
 }
 
@@ -21,15 +21,15 @@ export function putCost(r: PutRequest): number {
  * The cost of a transaction's more expensive branch, including nested transactions. 0 if it
  * contains no put.
  */
-export function txnCost(r: TxnRequest): number {
+export function txnQuotaCost(r: TxnRequest): number {
   return Math.max(opsCost(r.success), opsCost(r.failure));
 }
 
 function opsCost(ops: readonly RequestOp[]): number {
   let cost = 0;
   for (const op of ops) {
-    if (op.requestPut !== undefined) cost += putCost(op.requestPut);
-    else if (op.requestTxn !== undefined) cost += txnCost(op.requestTxn);
+    if (op.requestPut !== undefined) cost += putQuotaCost(op.requestPut);
+    else if (op.requestTxn !== undefined) cost += txnQuotaCost(op.requestTxn);
   }
   return cost;
 }

@@ -4,7 +4,7 @@
  */
 import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Status } from '../../api/status.ts';
-import type { Metadata, PeerInfo } from '../../wire/call.ts';
+import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
 
 export interface AuthStore {
@@ -19,12 +19,12 @@ export interface AuthStore {
    * Identifies the caller by token or certificate. `info` is undefined when auth is off or the
    * caller gave neither.
    */
-  authInfo(metadata: Metadata, peer: PeerInfo): { error: Status | undefined; info: AuthInfo | undefined };
+  authInfo(metadata: CallMetadata, peer: CallPeerInfo): { error: Status | undefined; info: AuthInfo | undefined };
   /**
    * The raft index that a member must have applied to know the call's token; 0 = none. A lagging
    * member waits for it, rather than refuse a valid token.
    */
-  tokenIndex(metadata: Metadata): number;
+  tokenIndex(metadata: CallMetadata): number;
   /**
    * Whether the user may make this request; asked before serving and again at apply. Also checks
    * the auth revision. Undefined = allowed.

@@ -28,32 +28,32 @@ import {
   type InternalRaftRequest,
 } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../api/status.ts';
-import { patternSort } from '../../base/pattern-sort.ts';
-import { compareBytes, emptyBytes, equalBytes, sortTexts, utf8, utf8Text } from '../../base/bytes.ts';
-import { must } from '../../base/invariant.ts';
+import { pdqsort } from '../../base/pattern-sort.ts';
+import { compareBytes, emptyBytes, equalBytes, sortStringsByUtf8, utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import { mustExist } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
-import type { Metadata, PeerInfo } from '../../wire/call.ts';
+import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
 import type { Backend, BucketName } from '../../store/backend.ts';
 import type { AuthStore } from './auth-store.ts';
-import type { HasherFailure, PasswordHasher } from './password-hasher.ts';
-import { isGrantable, UserPermissions } from './permissions.ts';
-import { checkRequest } from './request-check.ts';
+import type { PasswordHasherFailure, PasswordHasher } from './password-hasher.ts';
+import { isValidPermissionRange, UserPermissions } from './permissions.ts';
+import { checkRequestPermissions } from './request-check.ts';
 import type { TokenProvider } from './tokens.ts';
 
-export const rootUser = 'root';
-export const rootRole = 'root';
+export const rootUserName = 'root';
+export const rootRoleName = 'root';
 /** The permission of the role root: read and write every key. */
-const everything: Permission = { permType: 2, key: emptyBytes, rangeEnd: new Uint8Array(1) };
+const rootPermission: Permission = { permType: 2, key: emptyBytes, rangeEnd: new Uint8Array(1) };
 
-const enabledKey = utf8('authEnabled');
-const revisionKey = utf8('authRevision');
+const enabledKey = utf8Bytes('authEnabled');
+const revisionKey = utf8Bytes('authRevision');
 /** The lowest and highest allowed bcrypt cost, and the one used instead of values outside. */
 export const bcryptCostMin = 4;
 export const bcryptCostMax = 31;
 export const bcryptCostDefault = 10;
 /** Shorter passwords are accepted, with a warning. */
-const shortPassword = 8;
+const shortPasswordLength = 8;
 
 const passwordTooLong: Status = Object.freeze({ code: Code.Unknown, message: 'bcrypt: password length exceeds 72 bytes' });
 
@@ -119,13 +119,13 @@ export class BucketAuthStore implements AuthStore {
   }
 
   rootInfo(): AuthInfo | undefined {
-    return this.#enabled ? { username: rootUser, revision: this.#revision } : undefined;
+    return this.#enabled ? { username: rootUserName, revision: this.#revision } : undefined;
   }
 
-  authInfo(metadata: Metadata, peer: PeerInfo): { error: Status | undefined; info: AuthInfo | undefined } {
+  authInfo(metadata: CallMetadata, peer: CallPeerInfo): { error: Status | undefined; info: AuthInfo | undefined } {
     if (!this.#enabled) return { error: undefined, info: undefined };
     if (peer.user !== undefined) return { error: undefined, info: { username: peer.user, revision: this.#revision } };
-    const token = tokenOf(metadata);
+    const token = extractToken(metadata);
     if (token !== undefined) {
       const info = token === '' ? undefined : this.#tokens.info(token, this.#revision);
       if (info !== undefined) return { error: undefined, info };
@@ -138,14 +138,14 @@ export class BucketAuthStore implements AuthStore {
     return { error: undefined, info: username === undefined ? undefined : { username, revision: this.#revision } };
   }
 
-  tokenIndex(metadata: Metadata): number {
+  tokenIndex(metadata: CallMetadata): number {
     if (!this.#enabled) return 0;
-    const token = tokenOf(metadata);
+    const token = extractToken(metadata);
     return token === undefined ? 0 : this.#tokens.indexOf(token);
   }
 
   check(info: AuthInfo | undefined, request: RaftRequest): Status | undefined {
-    return this.#enabled ? checkRequest(this, info, request) : undefined;
+    return this.#enabled ? checkRequestPermissions(this, info, request) : undefined;
   }
 
   checkRange(info: AuthInfo | undefined, key: Uint8Array, rangeEnd: Uint8Array, write: boolean): Status | undefined {
@@ -155,7 +155,7 @@ export class BucketAuthStore implements AuthStore {
     if (info.revision < this.#revision) return errors.authOldRevision;
     const user = this.#users.get(info.username);
     if (user === undefined) return errors.permissionDenied;
-    if (user.roles.includes(rootRole)) return undefined;
+    if (user.roles.includes(rootRoleName)) return undefined;
     return this.#permissionsOf(info.username, user).allows(key, rangeEnd, write) ? undefined : errors.permissionDenied;
   }
 
@@ -164,7 +164,7 @@ export class BucketAuthStore implements AuthStore {
     if (info === undefined || info.username === '') return errors.userEmpty;
     // The caller has a valid certificate, but no user of that name exists.
     if (!this.#users.has(info.username)) return errors.userNotFound;
-    return this.hasRole(info.username, rootRole) ? undefined : errors.permissionDenied;
+    return this.hasRole(info.username, rootRoleName) ? undefined : errors.permissionDenied;
   }
 
   checkUser(info: AuthInfo | undefined): Status | undefined {
@@ -181,8 +181,8 @@ export class BucketAuthStore implements AuthStore {
       if (key === undefined) return undefined;
       const denied = this.checkRange(info, key, emptyBytes, write);
       if (denied !== undefined) return denied;
-      const { username } = must(info, 'who may touch a key is somebody');
-      const user = must(this.#users.get(username), 'who may touch a key is a user');
+      const { username } = mustExist(info, 'who may touch a key is somebody');
+      const user = mustExist(this.#users.get(username), 'who may touch a key is a user');
       from = this.#permissionsOf(username, user).allowedUpTo(key, write);
     }
     return undefined;
@@ -196,23 +196,23 @@ export class BucketAuthStore implements AuthStore {
   apply(r: InternalRaftRequest): ApplyResult {
     if (r.authenticate !== undefined) return this.#authenticate(r.authenticate);
     if (r.authStatus !== undefined) {
-      return succeeded(AuthStatusResponse.encode({ enabled: this.#enabled, authRevision: this.#revision }));
+      return successResult(AuthStatusResponse.encode({ enabled: this.#enabled, authRevision: this.#revision }));
     }
     if (r.authUserGet !== undefined) {
       const user = this.#users.get(r.authUserGet.name);
-      return user === undefined ? failed(errors.userNotFound) : succeeded(AuthUserGetResponse.encode({ roles: user.roles }));
+      return user === undefined ? errorResult(errors.userNotFound) : successResult(AuthUserGetResponse.encode({ roles: user.roles }));
     }
     if (r.authRoleGet !== undefined) {
       const role = this.#roles.get(r.authRoleGet.role);
-      if (role === undefined) return failed(errors.roleNotFound);
+      if (role === undefined) return errorResult(errors.roleNotFound);
       // The role root may do everything, whatever was granted to it.
-      const perm = r.authRoleGet.role === rootRole ? [everything] : role.keyPermission;
-      return succeeded(AuthRoleGetResponse.encode({ perm }));
+      const perm = r.authRoleGet.role === rootRoleName ? [rootPermission] : role.keyPermission;
+      return successResult(AuthRoleGetResponse.encode({ perm }));
     }
-    if (r.authUserList !== undefined) return succeeded(AuthUserListResponse.encode({ users: namesOf(this.#users) }));
-    if (r.authRoleList !== undefined) return succeeded(AuthRoleListResponse.encode({ roles: namesOf(this.#roles) }));
+    if (r.authUserList !== undefined) return successResult(AuthUserListResponse.encode({ users: namesOf(this.#users) }));
+    if (r.authRoleList !== undefined) return successResult(AuthRoleListResponse.encode({ roles: namesOf(this.#roles) }));
     const error = this.#change(r);
-    return error === undefined ? succeeded(emptyBytes) : failed(error);
+    return error === undefined ? successResult(emptyBytes) : errorResult(error);
   }
 
   prepare(request: RaftRequest, done: (error: Status | undefined, request: RaftRequest | undefined) => void, from = ''): void {
@@ -270,8 +270,8 @@ export class BucketAuthStore implements AuthStore {
       this.#log.info('authentication is already enabled; ignored auth enable request');
       return undefined;
     }
-    if (!this.#users.has(rootUser)) return errors.rootUserNotExist;
-    if (!this.hasRole(rootUser, rootRole)) return errors.rootRoleNotExist;
+    if (!this.#users.has(rootUserName)) return errors.rootUserNotExist;
+    if (!this.hasRole(rootUserName, rootRoleName)) return errors.rootRoleNotExist;
     this.#backend.put('auth', enabledKey, Buffer.of(1));
     this.#enabled = true;
     this.#tokens.enable();
@@ -293,7 +293,7 @@ export class BucketAuthStore implements AuthStore {
     if (this.#users.has(r.name)) return errors.userAlreadyExist;
     const noPassword = r.options?.noPassword === true;
     this.#putUser({
-      name: utf8(r.name),
+      name: utf8Bytes(r.name),
       password: noPassword ? emptyBytes : storedHash(r.hashedPassword),
       roles: [],
       options: { noPassword },
@@ -304,7 +304,7 @@ export class BucketAuthStore implements AuthStore {
   }
 
   #userDelete(name: string): Status | undefined {
-    if (this.#enabled && name === rootUser) {
+    if (this.#enabled && name === rootUserName) {
       this.#log.error("cannot delete 'root' user", { 'user-name': name });
       return errors.invalidAuthMgmt;
     }
@@ -333,7 +333,7 @@ export class BucketAuthStore implements AuthStore {
     const user = this.#users.get(r.user);
     if (user === undefined) return errors.userNotFound;
     // The role root exists without an entry.
-    if (r.role !== rootRole && !this.#roles.has(r.role)) return errors.roleNotFound;
+    if (r.role !== rootRoleName && !this.#roles.has(r.role)) return errors.roleNotFound;
     if (user.roles.includes(r.role)) {
       this.#log.warn('ignored grant role request to a user', {
         'user-name': r.user,
@@ -342,7 +342,7 @@ export class BucketAuthStore implements AuthStore {
       });
       return undefined;
     }
-    const roles = sortTexts([...user.roles, r.role]);
+    const roles = sortStringsByUtf8([...user.roles, r.role]);
     this.#putUser({ ...user, roles });
     this.#changed();
     this.#log.info('granted a role to a user', { 'user-name': r.user, 'user-roles': roles, 'added-role-name': r.role });
@@ -350,7 +350,7 @@ export class BucketAuthStore implements AuthStore {
   }
 
   #userRevokeRole(r: AuthUserRevokeRoleRequest): Status | undefined {
-    if (this.#enabled && r.name === rootUser && r.role === rootRole) {
+    if (this.#enabled && r.name === rootUserName && r.role === rootRoleName) {
       this.#log.error("'root' user cannot revoke 'root' role", { 'user-name': r.name, 'role-name': r.role });
       return errors.invalidAuthMgmt;
     }
@@ -372,14 +372,14 @@ export class BucketAuthStore implements AuthStore {
   #roleAdd(name: string): Status | undefined {
     if (name === '') return errors.roleEmpty;
     if (this.#roles.has(name)) return errors.roleAlreadyExist;
-    this.#putRole({ name: utf8(name), keyPermission: [] });
+    this.#putRole({ name: utf8Bytes(name), keyPermission: [] });
     this.#changed();
     this.#log.info('created a role', { 'role-name': name });
     return undefined;
   }
 
   #roleDelete(name: string): Status | undefined {
-    if (this.#enabled && name === rootRole) {
+    if (this.#enabled && name === rootRoleName) {
       this.#log.error("cannot delete 'root' role", { 'role-name': name });
       return errors.invalidAuthMgmt;
     }
@@ -398,7 +398,7 @@ export class BucketAuthStore implements AuthStore {
   #roleGrantPermission(r: AuthRoleGrantPermissionRequest): Status | undefined {
     const perm = r.perm;
     if (perm === undefined) return errors.permissionNotGiven;
-    if (!isGrantable(perm)) return errors.invalidAuthMgmt;
+    if (!isValidPermissionRange(perm)) return errors.invalidAuthMgmt;
     const role = this.#roles.get(r.name);
     if (role === undefined) return errors.roleNotFound;
     const granted = [...role.keyPermission];
@@ -412,7 +412,7 @@ export class BucketAuthStore implements AuthStore {
       granted.push(grant);
       // Ranges with the same key keep the order in which etcd's sort leaves them: roles are equal
       // on all members.
-      patternSort(granted, (a, b) => compareBytes(a.key, b.key) < 0);
+      pdqsort(granted, (a, b) => compareBytes(a.key, b.key) < 0);
     }
     this.#putRole({ ...role, keyPermission: granted });
     this.#changed();
@@ -443,25 +443,25 @@ export class BucketAuthStore implements AuthStore {
 
   /** The password was checked before the request was proposed. */
   #authenticate(r: InternalAuthenticateRequest): ApplyResult {
-    if (!this.#enabled) return failed(errors.authNotEnabled);
+    if (!this.#enabled) return errorResult(errors.authNotEnabled);
     const user = this.#users.get(r.name);
-    if (user === undefined || user.options?.noPassword === true) return failed(errors.authFailed);
+    if (user === undefined || user.options?.noPassword === true) return errorResult(errors.authFailed);
     const index = this.#backend.consistentIndex;
     const { error, token } = this.#tokens.assign({ username: r.name, revision: this.#revision, index, prefix: r.simpleToken });
-    return error === undefined ? new TokenResult(token) : failed(error);
+    return error === undefined ? new TokenResult(token) : errorResult(error);
   }
 
   // Passwords.
 
   #hash(name: string, password: string, done: (error: Status | undefined, hash: string) => void): void {
-    if (password.length < shortPassword) this.#log.warn('the password is shorter than 8 characters', { 'user-name': name });
+    if (password.length < shortPasswordLength) this.#log.warn('the password is shorter than 8 characters', { 'user-name': name });
     this.#hasher.hash(password, this.#cost, (failure, hash) => {
       if (failure !== undefined) done(hasherStatus(failure), '');
       else done(undefined, Buffer.from(hash, 'latin1').toString('base64'));
     });
   }
 
-  #checkPassword(who: Who, password: string, done: (error: Status | undefined) => void): void {
+  #checkPassword(who: LoginIdentity, password: string, done: (error: Status | undefined) => void): void {
     const { name } = who;
     if (!this.#enabled) {
       done(errors.authNotEnabled);
@@ -484,16 +484,16 @@ export class BucketAuthStore implements AuthStore {
     };
     // A user whose password was set to nothing cannot log in.
     if (user !== undefined && user.password.length !== 0) compare(utf8Text(user.password));
-    else this.#decoy(compare, done);
+    else this.#compareWithDecoyHash(compare, done);
   }
 
   /** Logs the reason, but does not tell the caller whether the user exists. */
-  #refuse(who: Who, why: string, error: Status, done: (error: Status | undefined) => void): void {
+  #refuse(who: LoginIdentity, why: string, error: Status, done: (error: Status | undefined) => void): void {
     this.#log.warn('invalid authentication was requested', { user: who.name, 'remote-addr': who.from, error: why });
     done(error);
   }
 
-  #decoy(compare: (hash: string) => void, failed: (error: Status) => void): void {
+  #compareWithDecoyHash(compare: (hash: string) => void, failed: (error: Status) => void): void {
     if (this.#decoyHash !== undefined) {
       compare(this.#decoyHash);
       return;
@@ -558,18 +558,18 @@ export class BucketAuthStore implements AuthStore {
 }
 
 /** The caller of a login. */
-interface Who {
+interface LoginIdentity {
   readonly name: string;
   readonly from: string;
 }
 
 const noBody: readonly Uint8Array[] = [];
 
-function succeeded(body: Uint8Array): ApplyResult {
+function successResult(body: Uint8Array): ApplyResult {
   return { error: undefined, rev: 0, body: body.length === 0 ? noBody : [body], whenCompacted: undefined };
 }
 
-function failed(error: Status): ApplyResult {
+function errorResult(error: Status): ApplyResult {
   return { error, rev: 0, body: noBody, whenCompacted: undefined };
 }
 
@@ -594,7 +594,7 @@ class TokenResult implements ApplyResult {
  * it, with or without `Bearer`. Undefined when the call has no token; empty, and so invalid, when
  * it has several.
  */
-function tokenOf(metadata: Metadata): string | undefined {
+function extractToken(metadata: CallMetadata): string | undefined {
   const values = metadata.get('token') ?? metadata.get('authorization');
   if (values === undefined || values.length === 0) return undefined;
   const value = values.length === 1 ? values[0] : '';
@@ -610,7 +610,7 @@ function storedHash(hashedPassword: string): Uint8Array {
   return hashedPassword === '' ? emptyBytes : Buffer.from(hashedPassword, 'base64');
 }
 
-function hasherStatus(failure: HasherFailure): Status {
+function hasherStatus(failure: PasswordHasherFailure): Status {
   return failure === 'busy' ? errors.requestTooManyRequests : failure === 'too-long' ? passwordTooLong : errors.stopped;
 }
 
@@ -624,5 +624,5 @@ function copy(bytes: Uint8Array): Uint8Array {
 }
 
 function namesOf(of: ReadonlyMap<string, unknown>): string[] {
-  return sortTexts([...of.keys()]);
+  return sortStringsByUtf8([...of.keys()]);
 }

@@ -22,13 +22,13 @@ interface Node {
 type Side = 'left' | 'right';
 
 /** The result of a search so far. */
-interface Met {
+interface CoveredSpan {
   start: string | undefined;
   end: string;
   gap: boolean;
 }
 
-export class GrantTree {
+export class PermissionIntervalTree {
   #root: Node | undefined;
 
   /** Adds `[start, end)`, as latin1 strings, which sort like their bytes. */
@@ -38,7 +38,7 @@ export class GrantTree {
   }
 
   covers(start: string, end: string): boolean {
-    const met: Met = { start: undefined, end: '', gap: false };
+    const met: CoveredSpan = { start: undefined, end: '', gap: false };
     visit(this.#root, { start, end }, met);
     return !met.gap && met.start !== undefined && met.start <= start && end <= met.end;
   }
@@ -50,7 +50,7 @@ function insert(node: Node | undefined, start: string, end: string): Node {
   const side: Side = start < node.start || (start === node.start && end < node.end) ? 'left' : 'right';
   let child = insert(node[side], start, end);
   node[side] = child;
-  measure(node);
+  updateMaxEnd(node);
   const below: Side | undefined = child.left?.red === true ? 'left' : child.right?.red === true ? 'right' : undefined;
   if (!child.red || below === undefined) return node;
   // Two red nodes in a row: recolour them with the black parent, or rotate around it.
@@ -61,18 +61,18 @@ function insert(node: Node | undefined, start: string, end: string): Node {
     other.red = false;
     return node;
   }
-  if (below !== side) child = node[side] = raise(child, below);
+  if (below !== side) child = node[side] = rotateUp(child, below);
   child.red = false;
-  return raise(node, side);
+  return rotateUp(node, side);
 }
 
 /** Rotates the child on that side into its parent's place. */
-function raise(node: Node, side: Side): Node {
+function rotateUp(node: Node, side: Side): Node {
   const child = node[side] as Node;
   node[side] = child[opposite(side)];
   child[opposite(side)] = node;
-  measure(node);
-  measure(child);
+  updateMaxEnd(node);
+  updateMaxEnd(child);
   return child;
 }
 
@@ -80,14 +80,14 @@ function opposite(side: Side): Side {
   return side === 'left' ? 'right' : 'left';
 }
 
-function measure(node: Node): void {
+function updateMaxEnd(node: Node): void {
   node.max = node.end;
   if (node.left !== undefined && node.left.max > node.max) node.max = node.left.max;
   if (node.right !== undefined && node.right.max > node.max) node.max = node.right.max;
 }
 
 /** Visits the nodes that overlap the range, sorted by start; returns false once there was a gap. */
-function visit(node: Node | undefined, range: { readonly start: string; readonly end: string }, met: Met): boolean {
+function visit(node: Node | undefined, range: { readonly start: string; readonly end: string }, met: CoveredSpan): boolean {
   if (node === undefined) return true;
   if (range.start < node.start && range.end <= node.start) return visit(node.left, range, met);
   if (range.start >= node.end) {
@@ -95,10 +95,10 @@ function visit(node: Node | undefined, range: { readonly start: string; readonly
     const reaches = node.start < range.end && !(node.start < range.start && node.max <= range.start);
     return !reaches || (visit(node.left, range, met) && visit(node.right, range, met));
   }
-  return visit(node.left, range, met) && meet(node, met) && visit(node.right, range, met);
+  return visit(node.left, range, met) && extendCoveredSpan(node, met) && visit(node.right, range, met);
 }
 
-function meet(node: Node, met: Met): boolean {
+function extendCoveredSpan(node: Node, met: CoveredSpan): boolean {
   if (met.start === undefined) {
     met.start = node.start;
     met.end = node.end;

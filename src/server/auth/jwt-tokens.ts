@@ -20,12 +20,12 @@ import {
 import { Code, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
-import { TokenOptionsError, type JwtMethod } from './token-options.ts';
-import { UnstoredTokens } from './tokens.ts';
+import { AuthTokenOptionsError, type JwtSignMethod } from './token-options.ts';
+import { StatelessTokenProvider } from './tokens.ts';
 
-export interface JwtOptions {
+export interface JwtProviderOptions {
   readonly clock: Pick<Clock, 'wall'>;
-  readonly signMethod: JwtMethod;
+  readonly signMethod: JwtSignMethod;
   /**
    * Contents of the key files: PEM, or for HS methods the secret itself, which is read from the
    * private key's file.
@@ -43,9 +43,9 @@ const verifyOnly: Status = Object.freeze({ code: Code.Unknown, message: 'auth: t
 /** The curve of each ES method. */
 const curves: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: 'secp384r1', ES512: 'secp521r1' };
 
-export class JwtTokens extends UnstoredTokens {
+export class JwtTokenProvider extends StatelessTokenProvider {
   readonly #clock: Pick<Clock, 'wall'>;
-  readonly #method: JwtMethod;
+  readonly #method: JwtSignMethod;
   readonly #digest: string | undefined;
   readonly #ttlMs: number;
   readonly #header: string;
@@ -55,10 +55,10 @@ export class JwtTokens extends UnstoredTokens {
   readonly #publicKey: KeyObject | undefined;
 
   /**
-   * @throws TokenOptionsError when keys are missing, do not match each other or do not suit the
+   * @throws AuthTokenOptionsError when keys are missing, do not match each other or do not suit the
    * method
    */
-  constructor(options: JwtOptions) {
+  constructor(options: JwtProviderOptions) {
     super();
     this.#clock = options.clock;
     this.#method = options.signMethod;
@@ -66,7 +66,7 @@ export class JwtTokens extends UnstoredTokens {
     this.#ttlMs = options.ttlMs;
     this.#header = base64url(JSON.stringify({ alg: this.#method, typ: 'JWT' }));
     if (this.#method.startsWith('HS')) {
-      if (options.privateKey === undefined || options.privateKey.length === 0) throw new TokenOptionsError('auth: missing key data');
+      if (options.privateKey === undefined || options.privateKey.length === 0) throw new AuthTokenOptionsError('auth: missing key data');
       this.#secret = createSecretKey(options.privateKey);
       return;
     }
@@ -76,10 +76,10 @@ export class JwtTokens extends UnstoredTokens {
     const own = this.#privateKey === undefined ? undefined : createPublicKey(this.#privateKey);
     if (options.publicKey !== undefined && options.publicKey.length !== 0) {
       this.#publicKey = readKey(() => createPublicKey(Buffer.from(options.publicKey ?? [])));
-      if (own !== undefined && !own.equals(this.#publicKey)) throw new TokenOptionsError("auth: public and private keys don't match");
+      if (own !== undefined && !own.equals(this.#publicKey)) throw new AuthTokenOptionsError("auth: public and private keys don't match");
     } else this.#publicKey = own;
-    if (this.#publicKey === undefined) throw new TokenOptionsError('auth: missing key data');
-    checkKind(this.#publicKey, this.#method);
+    if (this.#publicKey === undefined) throw new AuthTokenOptionsError('auth: missing key data');
+    checkKeyType(this.#publicKey, this.#method);
   }
 
   assign(of: { readonly username: string; readonly revision: number }): { error: Status | undefined; token: () => string } {
@@ -92,13 +92,13 @@ export class JwtTokens extends UnstoredTokens {
     const first = token.indexOf('.');
     const second = token.indexOf('.', first + 1);
     if (first < 0 || second < 0 || token.indexOf('.', second + 1) >= 0) return undefined;
-    const header = jsonOf(token.slice(0, first));
+    const header = parseJwtPart(token.slice(0, first));
     // Use the configured method, never the one in the token. Headers that refer to keys are
     // ignored.
     if (header === undefined || header.alg !== this.#method || 'crit' in header) return undefined;
-    const signature = bytesOf(token.slice(second + 1));
+    const signature = decodeBase64url(token.slice(second + 1));
     if (signature === undefined || !this.#verifies(token.slice(0, second), signature)) return undefined;
-    const claims = jsonOf(token.slice(first + 1, second));
+    const claims = parseJwtPart(token.slice(first + 1, second));
     return claims === undefined ? undefined : this.#infoOf(claims);
   }
 
@@ -155,11 +155,11 @@ function readKey(read: () => KeyObject): KeyObject {
   try {
     return read();
   } catch (cause) {
-    throw new TokenOptionsError(`auth: bad key: ${(cause as Error).message}`, { cause });
+    throw new AuthTokenOptionsError(`auth: bad key: ${(cause as Error).message}`, { cause });
   }
 }
 
-function checkKind(key: KeyObject, method: JwtMethod): void {
+function checkKeyType(key: KeyObject, method: JwtSignMethod): void {
   const kind = key.asymmetricKeyType;
   const curve = curves[method];
   const fits =
@@ -168,7 +168,7 @@ function checkKind(key: KeyObject, method: JwtMethod): void {
       : curve !== undefined
         ? kind === 'ec' && key.asymmetricKeyDetails?.namedCurve === curve
         : kind === 'rsa';
-  if (!fits) throw new TokenOptionsError(`auth: bad key: not one for ${method}`);
+  if (!fits) throw new AuthTokenOptionsError(`auth: bad key: not one for ${method}`);
 }
 
 function base64url(text: string): string {
@@ -176,12 +176,12 @@ function base64url(text: string): string {
 }
 
 /** Decodes base64url without padding; undefined for anything else. */
-function bytesOf(text: string): Buffer | undefined {
+function decodeBase64url(text: string): Buffer | undefined {
   return /^[A-Za-z0-9_-]*$/.test(text) ? Buffer.from(text, 'base64url') : undefined;
 }
 
-function jsonOf(part: string): Record<string, unknown> | undefined {
-  const bytes = bytesOf(part);
+function parseJwtPart(part: string): Record<string, unknown> | undefined {
+  const bytes = decodeBase64url(part);
   if (bytes === undefined) return undefined;
   try {
     const parsed: unknown = JSON.parse(bytes.toString('utf8'));

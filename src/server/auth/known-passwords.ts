@@ -1,7 +1,7 @@
 /** Recognises the password with which a user last logged in, without storing it. */
 import { createHmac } from 'node:crypto';
 import type { Random } from '../../base/random.ts';
-import { putLast } from './login-failures.ts';
+import { setLruEntry } from './login-failures.ts';
 
 /** Number of users; the least recent login is forgotten first. */
 const usersMax = 4096;
@@ -11,8 +11,8 @@ interface Login {
   readonly password: string;
 }
 
-export class KnownPasswords {
-  readonly #marks = new Map<string, number>();
+export class RecentPasswordHints {
+  readonly #hints = new Map<string, number>();
   readonly #key: Uint8Array;
 
   constructor(random: Pick<Random, 'bytes'>) {
@@ -21,8 +21,8 @@ export class KnownPasswords {
 
   /** Also true for one in 256 wrong passwords: use it to sort attempts, never to accept one. */
   has({ user, password }: Login): boolean {
-    const mark = this.#marks.get(user);
-    return mark !== undefined && mark === this.#markOf(password);
+    const mark = this.#hints.get(user);
+    return mark !== undefined && mark === this.#hashHint(password);
   }
 
   /**
@@ -30,14 +30,14 @@ export class KnownPasswords {
    * it, guesses could displace the right one.
    */
   add({ user, password }: Login): void {
-    putLast(this.#marks, user, this.#markOf(password), usersMax);
+    setLruEntry(this.#hints, user, this.#hashHint(password), usersMax);
   }
 
   /**
    * One byte of a keyed hash. It stays in memory after the login, and reveals almost nothing about
    * the password.
    */
-  #markOf(password: string): number {
+  #hashHint(password: string): number {
     return createHmac('sha256', this.#key).update(password).digest()[0] ?? 0;
   }
 }

@@ -21,21 +21,21 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';
-import { KnownPasswords } from './known-passwords.ts';
-import { connectionOf, hostOf, type Keys, keysOf, type LoginCaller, LoginFailures } from './login-failures.ts';
+import { RecentPasswordHints } from './known-passwords.ts';
+import { loginConnectionKey, loginCallerHost, type LoginFailureKeys, loginFailureKeys, type LoginCaller, LoginFailureTracker } from './login-failures.ts';
 
 /** The longest time for which pauses delay an attempt, ms. */
-export const heldMsMax = 1000;
+export const loginDelayMsMax = 1000;
 /** Number of passwords at the hasher at a time: enough to keep its one thread busy. */
-const comparingMax = 4;
+const concurrentComparesMax = 4;
 /** Attempts in the queue; further ones are refused. Enough for a whole fleet that restarts. */
-export const waitingMax = 4096;
+export const queuedLoginsMax = 4096;
 
-interface Attempted extends LoginCaller {
+interface LoginCredentials extends LoginCaller {
   readonly password: string;
 }
 
-export interface LoginAttempt extends Attempted {
+export interface LoginAttempt extends LoginCredentials {
   /** Whether the caller has disconnected meanwhile. */
   readonly gone: () => boolean;
   /**
@@ -47,38 +47,38 @@ export interface LoginAttempt extends Attempted {
 }
 
 /** A connection with queued attempts for one user. */
-interface Sender {
+interface LoginSource {
   readonly name: string;
   /** Its address without the port. */
   readonly host: string;
-  readonly keys: Keys;
+  readonly keys: LoginFailureKeys;
   waiting: number;
   /** Attempts with a lower rank go first. */
   rank: number;
   nextMs: number;
 }
 
-interface Waiting extends LoginAttempt {
+interface QueuedAttempt extends LoginAttempt {
   readonly sinceMs: number;
-  readonly sender: Sender;
+  readonly sender: LoginSource;
 }
 
 /** Attempts with the same password for the same user. */
-interface Guess {
+interface PasswordGroup {
   readonly group: string;
   /** Whether the password was right recently. */
   known: boolean;
   /** Sorted: the longest wait first. */
-  callers: Waiting[];
+  callers: QueuedAttempt[];
 }
 
 export class LoginBackoff {
   readonly #clock: Pick<Clock, 'mono' | 'after'>;
-  readonly #failures = new LoginFailures();
-  readonly #known: KnownPasswords;
+  readonly #failures = new LoginFailureTracker();
+  readonly #known: RecentPasswordHints;
   /** The queue, the longest wait first. */
-  readonly #guesses = new Map<string, Guess>();
-  readonly #senders = new Map<string, Sender>();
+  readonly #guesses = new Map<string, PasswordGroup>();
+  readonly #senders = new Map<string, LoginSource>();
   #waiting = 0;
   /** Whether the next turn belongs to the longest wait. */
   #longestNext = false;
@@ -92,20 +92,20 @@ export class LoginBackoff {
 
   constructor(clock: Pick<Clock, 'mono' | 'after'>, random: Pick<Random, 'bytes'>) {
     this.#clock = clock;
-    this.#known = new KnownPasswords(random);
+    this.#known = new RecentPasswordHints(random);
   }
 
   /** Calls `attempt.go` now or later; returns false when the queue is full. */
   enter(attempt: LoginAttempt): boolean {
     const known = this.#known.has(attempt);
-    if (this.#waiting >= waitingMax) for (const guess of this.#guesses.values()) this.#drop(guess, (w) => w.gone());
-    if (this.#waiting >= waitingMax) {
+    if (this.#waiting >= queuedLoginsMax) for (const guess of this.#guesses.values()) this.#drop(guess, (w) => w.gone());
+    if (this.#waiting >= queuedLoginsMax) {
       this.refused++;
-      if (!this.#makeRoomFor(attempt, known)) return false;
+      if (!this.#evictFor(attempt, known)) return false;
     }
     const now = this.#clock.mono();
     const sender = this.#join(attempt);
-    const group = groupOf(attempt);
+    const group = passwordGroupKey(attempt);
     const guess = this.#guesses.get(group) ?? { group, known, callers: [] };
     guess.known ||= known;
     guess.callers.push({ ...attempt, sinceMs: now, sender });
@@ -117,13 +117,13 @@ export class LoginBackoff {
   }
 
   /** Reports the result of an attempt. */
-  left(attempt: Attempted, outcome: 'right' | 'wrong' | 'unknown'): void {
+  left(attempt: LoginCredentials, outcome: 'right' | 'wrong' | 'unknown'): void {
     if (outcome === 'wrong') this.#failures.add(attempt, this.#clock.mono());
     else if (outcome === 'right') {
-      this.#failures.forgive(attempt);
+      this.#failures.clearFailures(attempt);
       this.#known.add(attempt);
     }
-    const group = groupOf(attempt);
+    const group = passwordGroupKey(attempt);
     const rest = (this.#comparing.get(group) ?? 1) - 1;
     if (rest > 0) this.#comparing.set(group, rest);
     else {
@@ -141,22 +141,22 @@ export class LoginBackoff {
     return this.#waiting;
   }
 
-  #join(attempt: LoginAttempt): Sender {
-    const name = senderOf(attempt);
-    const sender = this.#senders.get(name) ?? { name, host: hostOf(attempt), keys: keysOf(attempt), waiting: 0, rank: 0, nextMs: 0 };
+  #join(attempt: LoginAttempt): LoginSource {
+    const name = loginSourceKey(attempt);
+    const sender = this.#senders.get(name) ?? { name, host: loginCallerHost(attempt), keys: loginFailureKeys(attempt), waiting: 0, rank: 0, nextMs: 0 };
     this.#senders.set(name, sender);
     sender.waiting++;
     this.#waiting++;
     return sender;
   }
 
-  #leave({ sender }: Waiting): void {
+  #leave({ sender }: QueuedAttempt): void {
     this.#waiting--;
     if (--sender.waiting === 0) this.#senders.delete(sender.name);
   }
 
   /** Removes some of the attempts with a password from the queue. */
-  #drop(guess: Guess, isOut: (waiting: Waiting) => boolean): void {
+  #drop(guess: PasswordGroup, isOut: (waiting: QueuedAttempt) => boolean): void {
     guess.callers = guess.callers.filter((w) => {
       const out = isOut(w);
       if (out) this.#leave(w);
@@ -170,20 +170,20 @@ export class LoginBackoff {
    * user with the most. Returns false when these are the newcomer's own, unless its password is
    * known.
    */
-  #makeRoomFor(newcomer: LoginAttempt, known: boolean): boolean {
+  #evictFor(newcomer: LoginAttempt, known: boolean): boolean {
     const hosts = new Map<string, number>();
     for (const { host, waiting } of this.#senders.values()) hosts.set(host, (hosts.get(host) ?? 0) + waiting);
-    const own = { host: hostOf(newcomer), name: senderOf(newcomer) };
-    const crowded = fullest([...hosts.keys()], (host) => hosts.get(host) ?? 0);
+    const own = { host: loginCallerHost(newcomer), name: loginSourceKey(newcomer) };
+    const crowded = maxByCount([...hosts.keys()], (host) => hosts.get(host) ?? 0);
     const isNeighbour = crowded === own.host;
     const there = [...this.#senders.values()].filter((s) => s.host === crowded);
-    const most = fullest(there, (s) => s.waiting);
+    const most = maxByCount(there, (s) => s.waiting);
     if (crowded === undefined || most === undefined) return false;
     const spare = isNeighbour
       ? most.waiting - (this.#senders.get(own.name)?.waiting ?? 0)
       : (hosts.get(crowded) ?? 0) - (hosts.get(own.host) ?? 0);
     if (!known && spare < 2) return false;
-    let newest: { readonly guess: Guess; readonly last: Waiting } | undefined;
+    let newest: { readonly guess: PasswordGroup; readonly last: QueuedAttempt } | undefined;
     for (const guess of this.#guesses.values()) {
       const last = guess.known ? undefined : guess.callers.findLast((w) => w.sender === most);
       if (last !== undefined && last.sinceMs >= (newest?.last.sinceMs ?? 0)) newest = { guess, last };
@@ -200,7 +200,7 @@ export class LoginBackoff {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#wakeMs = Infinity;
-    while (this.#waiting > 0 && this.#comparing.size < comparingMax) {
+    while (this.#waiting > 0 && this.#comparing.size < concurrentComparesMax) {
       const now = this.#clock.mono();
       const { guess, wakeMs } = this.#choose(now);
       if (guess === undefined) {
@@ -213,15 +213,15 @@ export class LoginBackoff {
   }
 
   /** The next password to check; if all are paused, the time when the first pause ends. */
-  #choose(now: number): { readonly guess: Guess | undefined; readonly wakeMs: number } {
+  #choose(now: number): { readonly guess: PasswordGroup | undefined; readonly wakeMs: number } {
     for (const sender of this.#senders.values()) Object.assign(sender, this.#failures.standing(sender.keys, now));
-    let [longest, likeliest]: (Guess | undefined)[] = [];
+    let [longest, likeliest]: (PasswordGroup | undefined)[] = [];
     let likeliestRank = Infinity;
     let wakeMs = Infinity;
     for (const guess of this.#guesses.values()) {
       let rank = guess.known ? -1 : Infinity;
       for (const { sender, sinceMs } of guess.callers) {
-        const atMs = Math.min(sender.nextMs, sinceMs + heldMsMax);
+        const atMs = Math.min(sender.nextMs, sinceMs + loginDelayMsMax);
         if (atMs > now) wakeMs = Math.min(wakeMs, atMs);
         else rank = Math.min(rank, sender.rank);
       }
@@ -235,7 +235,7 @@ export class LoginBackoff {
     return { guess, wakeMs };
   }
 
-  #send({ group, callers }: Guess, now: number): void {
+  #send({ group, callers }: PasswordGroup, now: number): void {
     this.#guesses.delete(group);
     for (const w of callers) this.#leave(w);
     const left = callers.filter((w) => !w.gone());
@@ -247,12 +247,12 @@ export class LoginBackoff {
 }
 
 /** The first of the elements with the highest count. */
-function fullest<T>(list: readonly T[], countOf: (of: T) => number): T | undefined {
+function maxByCount<T>(list: readonly T[], countOf: (of: T) => number): T | undefined {
   return list.reduce<T | undefined>((most, one) => (most === undefined || countOf(one) > countOf(most) ? one : most), undefined);
 }
 
-function groupOf({ user, password }: Attempted): string {
+function passwordGroupKey({ user, password }: LoginCredentials): string {
   return `${user.length}:${user}${password}`;
 }
 
-const senderOf = (attempt: LoginCaller): string => `${connectionOf(attempt)}\n${attempt.user}`;
+const loginSourceKey = (attempt: LoginCaller): string => `${loginConnectionKey(attempt)}\n${attempt.user}`;

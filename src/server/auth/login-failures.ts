@@ -7,21 +7,21 @@
  * Wrong passwords in a row without a delay, since people mistype and scripts start in numbers. An
  * address has more, for all its users.
  */
-const freeFailures = { connection: 10, user: 10, address: 100 } as const;
+const failuresBeforeBackoff = { connection: 10, user: 10, address: 100 } as const;
 /**
  * Failures are forgotten when no other has followed for this long, ms. A success clears only its
  * own connection, since others may still be guessing.
  */
-const forgetMs = 60_000;
+const failureExpiryMs = 60_000;
 /** The first pause between attempts, ms, which then doubles. */
-const firstPauseMs = 25;
+const firstBackoffMs = 25;
 /** The longest pause, ms. */
-export const pauseMsMax = 250;
+export const loginBackoffMsMax = 250;
 /**
  * Number of connections, users and addresses that are stored; the oldest failure is forgotten
  * first.
  */
-const rememberedMax = 4096;
+const trackedKeysMax = 4096;
 
 export interface LoginCaller {
   /** Address with port, which identifies the connection. */
@@ -35,9 +35,9 @@ export interface LoginCaller {
  * The keys under which a caller's failures are counted, each with its number of failures without a
  * delay.
  */
-export type Keys = readonly (readonly [key: string, free: number])[];
+export type LoginFailureKeys = readonly (readonly [key: string, free: number])[];
 
-interface Failures {
+interface FailureRecord {
   count: number;
   /** Time of the newest failure. */
   lastMs: number;
@@ -45,8 +45,8 @@ interface Failures {
   nextMs: number;
 }
 
-export class LoginFailures {
-  readonly #failures = new Map<string, Failures>();
+export class LoginFailureTracker {
+  readonly #failures = new Map<string, FailureRecord>();
 
   /** Connections, users and addresses with failures. */
   get size(): number {
@@ -54,21 +54,21 @@ export class LoginFailures {
   }
 
   add(caller: LoginCaller, now: number): void {
-    for (const [key] of keysOf(caller)) {
+    for (const [key] of loginFailureKeys(caller)) {
       const f = this.#recent(key, now) ?? { count: 0, lastMs: 0, nextMs: 0 };
       f.count++;
       f.lastMs = now;
-      putLast(this.#failures, key, f, rememberedMax);
+      setLruEntry(this.#failures, key, f, trackedKeysMax);
     }
   }
 
   /** Called after a right password. */
-  forgive(caller: LoginCaller): void {
-    this.#failures.delete(connectionOf(caller));
+  clearFailures(caller: LoginCaller): void {
+    this.#failures.delete(loginConnectionKey(caller));
   }
 
   /** The rank of an attempt (lower ones go first) and the earliest time for it. */
-  standing(keys: Keys, now: number): { readonly rank: number; readonly nextMs: number } {
+  standing(keys: LoginFailureKeys, now: number): { readonly rank: number; readonly nextMs: number } {
     let [rank, nextMs] = [0, 0];
     for (const [key, free] of keys) {
       const f = this.#recent(key, now);
@@ -80,16 +80,16 @@ export class LoginFailures {
   }
 
   /** Called when an attempt is made: delays the next one. */
-  pause(keys: Keys, now: number): void {
+  pause(keys: LoginFailureKeys, now: number): void {
     for (const [key, free] of keys) {
       const f = this.#recent(key, now);
-      if (f !== undefined && f.count >= free) f.nextMs = now + Math.min(pauseMsMax, firstPauseMs * 2 ** Math.min(10, f.count - free));
+      if (f !== undefined && f.count >= free) f.nextMs = now + Math.min(loginBackoffMsMax, firstBackoffMs * 2 ** Math.min(10, f.count - free));
     }
   }
 
-  #recent(key: string, now: number): Failures | undefined {
+  #recent(key: string, now: number): FailureRecord | undefined {
     const f = this.#failures.get(key);
-    return f !== undefined && now - f.lastMs < forgetMs ? f : undefined;
+    return f !== undefined && now - f.lastMs < failureExpiryMs ? f : undefined;
   }
 }
 
@@ -97,23 +97,23 @@ export class LoginFailures {
  * Moves or adds an entry to the end of the map, and removes the first one when the map is too
  * large.
  */
-export function putLast<T>(map: Map<string, T>, key: string, value: T, sizeMax: number): void {
+export function setLruEntry<T>(map: Map<string, T>, key: string, value: T, sizeMax: number): void {
   map.delete(key);
   map.set(key, value);
   const [first] = map.keys();
   if (first !== undefined && map.size > sizeMax) map.delete(first);
 }
 
-export const connectionOf = ({ from, client = '' }: LoginCaller): string => `c${from} ${client}`;
+export const loginConnectionKey = ({ from, client = '' }: LoginCaller): string => `c${from} ${client}`;
 
 /** The address without the port. */
-export const hostOf = ({ from }: LoginCaller): string => from.replace(/:\d+$/, '');
+export const loginCallerHost = ({ from }: LoginCaller): string => from.replace(/:\d+$/, '');
 
-export function keysOf(caller: LoginCaller): Keys {
-  const host = hostOf(caller);
+export function loginFailureKeys(caller: LoginCaller): LoginFailureKeys {
+  const host = loginCallerHost(caller);
   return [
-    [connectionOf(caller), freeFailures.connection],
-    [`u${host}\n${caller.user}`, freeFailures.user],
-    [`a${host}`, freeFailures.address],
+    [loginConnectionKey(caller), failuresBeforeBackoff.connection],
+    [`u${host}\n${caller.user}`, failuresBeforeBackoff.user],
+    [`a${host}`, failuresBeforeBackoff.address],
   ];
 }

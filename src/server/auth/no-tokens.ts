@@ -1,8 +1,8 @@
 /** `--auth-token=` with an empty value: no logins; users are identified by certificate only. */
 import { errors, type Status } from '../../api/status.ts';
-import { UnstoredTokens } from './tokens.ts';
+import { StatelessTokenProvider } from './tokens.ts';
 
-export class NoTokens extends UnstoredTokens {
+export class NoopTokenProvider extends StatelessTokenProvider {
   assign(): { error: Status; token: () => string } {
     return { error: errors.authFailed, token: () => '' };
   }

@@ -4,9 +4,9 @@
  */
 export interface PasswordHasher {
   /** A bcrypt hash, `$2a$cost$…`. */
-  hash(password: string, cost: number, done: (failure: HasherFailure | undefined, hash: string) => void): void;
+  hash(password: string, cost: number, done: (failure: PasswordHasherFailure | undefined, hash: string) => void): void;
   /** Also returns false when `hash` is malformed. */
-  compare(password: string, hash: string, done: (failure: HasherFailure | undefined, matches: boolean) => void): void;
+  compare(password: string, hash: string, done: (failure: PasswordHasherFailure | undefined, matches: boolean) => void): void;
   close(): void;
   /** Number of answered jobs, and of jobs refused because too many waited, since the start. */
   readonly stats?: { readonly served: number; readonly refused: number };
@@ -16,4 +16,4 @@ export interface PasswordHasher {
  * `busy`: too many jobs wait; `too-long`: more than bcrypt's 72 bytes; `stopped`: the worker has
  * ended.
  */
-export type HasherFailure = 'busy' | 'too-long' | 'stopped';
+export type PasswordHasherFailure = 'busy' | 'too-long' | 'stopped';

@@ -3,28 +3,28 @@
  * over several of them is allowed if there is no gap.
  */
 import { Permission_Type, type Permission } from '../../api/gen/authpb.ts';
-import { fromLatin1, latin1 } from '../../base/bytes.ts';
-import { RangeSet, storeRange } from '../../store/key-ranges.ts';
-import { GrantTree } from './grant-tree.ts';
+import { latin1ToBytes, bytesToLatin1 } from '../../base/bytes.ts';
+import { KeyRangeSet, toStoreKeyRange } from '../../store/key-ranges.ts';
+import { PermissionIntervalTree } from './grant-tree.ts';
 
 /** Sorts after every key, since keys are latin1 here. */
 const endOfKeys = '\uffff';
 
 export class UserPermissions {
-  readonly #read = new RangeSet();
-  readonly #write = new RangeSet();
+  readonly #read = new KeyRangeSet();
+  readonly #write = new KeyRangeSet();
   readonly #grants: readonly Permission[];
   /** Built at the first request for a range that contains no key. */
-  #readTree: GrantTree | undefined;
-  #writeTree: GrantTree | undefined;
+  #readTree: PermissionIntervalTree | undefined;
+  #writeTree: PermissionIntervalTree | undefined;
 
   /** @param grants  role by role, each in its stored order */
   constructor(grants: Iterable<Permission>) {
     this.#grants = [...grants];
     for (const grant of this.#grants) {
       const { start, end } = interval(grant.key, grant.rangeEnd);
-      if (isFor(grant, false)) this.#read.add(start, end);
-      if (isFor(grant, true)) this.#write.add(start, end);
+      if (grantsAccess(grant, false)) this.#read.add(start, end);
+      if (grantsAccess(grant, true)) this.#write.add(start, end);
     }
   }
 
@@ -40,14 +40,14 @@ export class UserPermissions {
    * are.
    */
   allowedUpTo(key: Uint8Array, write: boolean): Uint8Array | undefined {
-    const end = (write ? this.#write : this.#read).endAt(latin1(key));
-    return end === undefined || end === endOfKeys ? undefined : fromLatin1(end);
+    const end = (write ? this.#write : this.#read).endAt(bytesToLatin1(key));
+    return end === undefined || end === endOfKeys ? undefined : latin1ToBytes(end);
   }
 
-  #tree(write: boolean): GrantTree {
-    const tree = new GrantTree();
+  #tree(write: boolean): PermissionIntervalTree {
+    const tree = new PermissionIntervalTree();
     for (const grant of this.#grants) {
-      if (!isFor(grant, write)) continue;
+      if (!grantsAccess(grant, write)) continue;
       const { start, end } = interval(grant.key, grant.rangeEnd);
       tree.add(start, end);
     }
@@ -55,12 +55,12 @@ export class UserPermissions {
   }
 }
 
-function isFor({ permType }: Permission, write: boolean): boolean {
+function grantsAccess({ permType }: Permission, write: boolean): boolean {
   return permType === Permission_Type.READWRITE || permType === (write ? Permission_Type.WRITE : Permission_Type.READ);
 }
 
 /** Whether a permission is valid: a single key, or a range that contains at least its first key. */
-export function isGrantable(p: Permission): boolean {
+export function isValidPermissionRange(p: Permission): boolean {
   if (p.key.length === 0) return false;
   const { start, end } = interval(p.key, p.rangeEnd);
   return start < end;
@@ -68,7 +68,7 @@ export function isGrantable(p: Permission): boolean {
 
 /** Interprets `range_end` as the store does, for grants, checks and reads alike. */
 function interval(key: Uint8Array, rangeEnd: Uint8Array): { start: string; end: string } {
-  const range = storeRange(key, rangeEnd);
-  const start = latin1(range.key);
-  return { start, end: range.end === undefined ? start + '\0' : range.end.length === 0 ? endOfKeys : latin1(range.end) };
+  const range = toStoreKeyRange(key, rangeEnd);
+  const start = bytesToLatin1(range.key);
+  return { start, end: range.end === undefined ? start + '\0' : range.end.length === 0 ? endOfKeys : bytesToLatin1(range.end) };
 }

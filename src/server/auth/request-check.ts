@@ -3,14 +3,14 @@
  * before proposing and at apply. At apply it must decide exactly as etcd does, since members of
  * both kinds apply the same log.
  */
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Status } from '../../api/status.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { AuthInfo, RaftRequest } from '../../api/proposal.ts';
 
 /** The parts of the auth store that the check uses. */
-export interface Judge {
+export interface PermissionChecker {
   checkRange(info: AuthInfo | undefined, key: Uint8Array, rangeEnd: Uint8Array, write: boolean): Status | undefined;
   checkAdmin(info: AuthInfo | undefined): Status | undefined;
   checkLease(info: AuthInfo | undefined, lease: bigint, write: boolean): Status | undefined;
@@ -18,7 +18,7 @@ export interface Judge {
 }
 
 /** Why this request may not be applied while auth is on; undefined when it may. */
-export function checkRequest(judge: Judge, info: AuthInfo | undefined, r: RaftRequest): Status | undefined {
+export function checkRequestPermissions(judge: PermissionChecker, info: AuthInfo | undefined, r: RaftRequest): Status | undefined {
   if (r.put !== undefined) return checkPut(judge, info, r.put);
   if (r.txn !== undefined) return checkTxn(judge, info, r.txn);
   if (r.range !== undefined) return checkRange(judge, info, r.range);
@@ -54,7 +54,7 @@ function needsAdmin(r: RaftRequest): boolean {
   );
 }
 
-function checkRange(judge: Judge, info: AuthInfo | undefined, r: Init<RangeRequest>): Status | undefined {
+function checkRange(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<RangeRequest>): Status | undefined {
   return judge.checkRange(info, r.key ?? emptyBytes, r.rangeEnd ?? emptyBytes, false);
 }
 
@@ -62,7 +62,7 @@ function checkRange(judge: Judge, info: AuthInfo | undefined, r: Init<RangeReque
  * A user who may revoke a lease can delete its keys. So to attach a key, the user must be allowed
  * to write all keys of the lease.
  */
-function checkPut(judge: Judge, info: AuthInfo | undefined, r: Init<PutRequest>): Status | undefined {
+function checkPut(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<PutRequest>): Status | undefined {
   const key = r.key ?? emptyBytes;
   return (
     judge.checkRange(info, key, emptyBytes, true) ??
@@ -71,14 +71,14 @@ function checkPut(judge: Judge, info: AuthInfo | undefined, r: Init<PutRequest>)
   );
 }
 
-function checkDelete(judge: Judge, info: AuthInfo | undefined, r: Init<DeleteRangeRequest>): Status | undefined {
+function checkDelete(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<DeleteRangeRequest>): Status | undefined {
   const key = r.key ?? emptyBytes;
   const end = r.rangeEnd ?? emptyBytes;
   return judge.checkRange(info, key, end, true) ?? (r.prevKv === true ? judge.checkRange(info, key, end, false) : undefined);
 }
 
 /** The user needs permissions for both branches, whichever is taken. */
-function checkTxn(judge: Judge, info: AuthInfo | undefined, r: Init<TxnRequest>): Status | undefined {
+function checkTxn(judge: PermissionChecker, info: AuthInfo | undefined, r: MessageInit<TxnRequest>): Status | undefined {
   for (const c of r.compare ?? []) {
     const denied = judge.checkRange(info, c.key ?? emptyBytes, c.rangeEnd ?? emptyBytes, false);
     if (denied !== undefined) return denied;
@@ -86,7 +86,7 @@ function checkTxn(judge: Judge, info: AuthInfo | undefined, r: Init<TxnRequest>)
   return checkOps(judge, info, r.success ?? []) ?? checkOps(judge, info, r.failure ?? []);
 }
 
-function checkOps(judge: Judge, info: AuthInfo | undefined, ops: readonly Init<RequestOp>[]): Status | undefined {
+function checkOps(judge: PermissionChecker, info: AuthInfo | undefined, ops: readonly MessageInit<RequestOp>[]): Status | undefined {
   for (const op of ops) {
     let denied: Status | undefined;
     if (op.requestRange !== undefined) denied = checkRange(judge, info, op.requestRange);

@@ -25,7 +25,7 @@ import type { WrittenRequest } from '../../api/gen/tsetcdpb.ts';
 import { type Status, errors } from '../../api/status.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
-import { watchRange } from '../../store/key-ranges.ts';
+import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { AuthStore } from './auth-store.ts';
 
 /**
@@ -37,38 +37,38 @@ import type { AuthStore } from './auth-store.ts';
  * - `own`: root, or a user for their own data
  * - `inner`: consists of KV calls with the caller's identity, each of which is checked
  */
-export type Need = 'open' | 'user' | 'admin' | 'keys' | 'lease' | 'own' | 'inner';
+export type RpcAuthRequirement = 'open' | 'user' | 'admin' | 'keys' | 'lease' | 'own' | 'inner';
 
-export interface CallScope {
+export interface RpcAuthScope {
   readonly auth: AuthStore;
 }
 
-interface Rule {
-  readonly need: Need;
+interface RpcAuthRule {
+  readonly need: RpcAuthRequirement;
   /**
    * Why the call is refused; undefined when it is allowed. For a streaming method, called for each
    * message.
    */
-  readonly refusal: (scope: CallScope, info: AuthInfo | undefined, request: never) => Status | undefined;
+  readonly refusal: (scope: RpcAuthScope, info: AuthInfo | undefined, request: never) => Status | undefined;
   /** Requests for which the caller is not identified, so that an invalid token does no harm. */
   readonly anonymous?: (request: never) => boolean;
 }
 
-const open: Rule = { need: 'open', refusal: () => undefined };
-const anybody: Rule = { need: 'open', refusal: () => undefined, anonymous: () => true };
-const user: Rule = { need: 'user', refusal: ({ auth }, info) => auth.checkUser(info) };
-const admin: Rule = { need: 'admin', refusal: ({ auth }, info) => auth.checkAdmin(info) };
-const inner: Rule = { need: 'inner', refusal: () => undefined, anonymous: () => true };
+const open: RpcAuthRule = { need: 'open', refusal: () => undefined };
+const anybody: RpcAuthRule = { need: 'open', refusal: () => undefined, anonymous: () => true };
+const user: RpcAuthRule = { need: 'user', refusal: ({ auth }, info) => auth.checkUser(info) };
+const admin: RpcAuthRule = { need: 'admin', refusal: ({ auth }, info) => auth.checkAdmin(info) };
+const inner: RpcAuthRule = { need: 'inner', refusal: () => undefined, anonymous: () => true };
 
-function keys<Req>(refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined): Rule {
+function keys<Req>(refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined): RpcAuthRule {
   return { need: 'keys', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }
 
-function lease<Req>(refusal: (scope: CallScope, info: AuthInfo | undefined, request: Req) => Status | undefined): Rule {
+function lease<Req>(refusal: (scope: RpcAuthScope, info: AuthInfo | undefined, request: Req) => Status | undefined): RpcAuthRule {
   return { need: 'lease', refusal: (scope, info, request) => scope.auth.checkUser(info) ?? refusal(scope, info, request) };
 }
 
-function own<Req>(refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined): Rule {
+function own<Req>(refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined): RpcAuthRule {
   return { need: 'own', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }
 
@@ -78,11 +78,11 @@ const readRange = keys<RangeRequest>((auth, info, range) => auth.check(info, { r
  * A refused create request is answered with a message, which the handler sends. Cancelling and
  * asking for progress need no permission.
  */
-const watch: Rule = {
+const watch: RpcAuthRule = {
   need: 'keys',
   refusal: ({ auth }, info, { createRequest: create }: WatchRequest) => {
     if (create === undefined) return undefined;
-    return auth.checkRange(info, watchRange(create.key, create.rangeEnd).key, create.rangeEnd, false);
+    return auth.checkRange(info, toWatchKeyRange(create.key, create.rangeEnd).key, create.rangeEnd, false);
   },
   anonymous: ({ createRequest }: WatchRequest) => createRequest === undefined,
 };
@@ -91,7 +91,7 @@ const watch: Rule = {
  * Methods that are not in etcd's protos: those of gRPC's health and reflection services, and those
  * that only tsetcd has.
  */
-type OtherPath =
+type NonEtcdMethodPath =
   | '/tsetcdpb.Backup/Changes'
   | '/tsetcdpb.History/Written'
   | '/grpc.health.v1.Health/Check'
@@ -100,7 +100,7 @@ type OtherPath =
   | '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo'
   | '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo';
 
-const rules: Readonly<Record<MethodPath | OtherPath, Rule>> = {
+const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/etcdserverpb.KV/Range': readRange,
   '/etcdserverpb.KV/RangeStream': readRange,
   '/etcdserverpb.KV/Put': keys<PutRequest>((auth, info, put) => auth.check(info, { put })),
@@ -173,22 +173,22 @@ const rules: Readonly<Record<MethodPath | OtherPath, Rule>> = {
   '/grpc.health.v1.Health/Watch': anybody,
 };
 
-function ruleOf(method: MethodDef): Rule | undefined {
+function ruleOf(method: MethodDef): RpcAuthRule | undefined {
   return Object.hasOwn(rules, method.path) ? rules[method.path as MethodPath] : undefined;
 }
 
 /** @throws InvariantError for a method without a rule, which keeps the server from starting */
-export function mustHaveRule(method: MethodDef): void {
+export function assertHasAuthRule(method: MethodDef): void {
   invariant(ruleOf(method) !== undefined, 'every method that is served has a rule', { method: method.path });
 }
 
 /** Whether this request needs no identified caller. */
-export function isAnonymous(method: MethodDef, request: unknown): boolean {
+export function allowsAnonymousCall(method: MethodDef, request: unknown): boolean {
   return ruleOf(method)?.anonymous?.(request as never) ?? false;
 }
 
 /** The kind of rule that a method has; undefined without one. */
-export function needOf(method: MethodDef): Need | undefined {
+export function rpcAuthRequirement(method: MethodDef): RpcAuthRequirement | undefined {
   return ruleOf(method)?.need;
 }
 
@@ -196,7 +196,7 @@ export function needOf(method: MethodDef): Need | undefined {
  * Why this caller may not make this call; undefined when it may.
  * @param request  the decoded request; for a streaming method, the current message
  */
-export function authorize(scope: CallScope, method: MethodDef, info: AuthInfo | undefined, request: unknown): Status | undefined {
+export function authorizeRpc(scope: RpcAuthScope, method: MethodDef, info: AuthInfo | undefined, request: unknown): Status | undefined {
   if (!scope.auth.enabled) return undefined;
   const found = ruleOf(method);
   return found === undefined ? errors.permissionDenied : found.refusal(scope, info, request as never);

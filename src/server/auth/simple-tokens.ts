@@ -11,15 +11,15 @@ import type { TokenProvider } from './tokens.ts';
 const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const prefixLetters = 16;
 /** Random bytes from here on are discarded, since 256 is not a multiple of 52. */
-const fairByteEnd = 208;
+const unbiasedByteLimit = 208;
 const sweepMs = 1000;
 
-interface Held {
+interface StoredToken {
   readonly username: string;
   expiresAt: number;
 }
 
-export class SimpleTokens implements TokenProvider {
+export class SimpleTokenProvider implements TokenProvider {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #ttlMs: number;
@@ -27,7 +27,7 @@ export class SimpleTokens implements TokenProvider {
    * Sorted by last use, oldest first: a used token moves to the end. All have the same lifetime, so
    * the first ones expire first.
    */
-  readonly #held = new Map<string, Held>();
+  readonly #held = new Map<string, StoredToken>();
   #sweep: Timer | undefined;
 
   constructor(options: { readonly clock: Clock; readonly random: Random; readonly ttlMs: number }) {
@@ -44,7 +44,7 @@ export class SimpleTokens implements TokenProvider {
     let out = '';
     while (out.length < prefixLetters) {
       for (const byte of this.#random.bytes(2 * prefixLetters)) {
-        if (byte < fairByteEnd && out.length < prefixLetters) out += letters.charAt(byte % letters.length);
+        if (byte < unbiasedByteLimit && out.length < prefixLetters) out += letters.charAt(byte % letters.length);
       }
     }
     return out;

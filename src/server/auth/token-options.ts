@@ -2,22 +2,22 @@
  * The value of `--auth-token`: `simple`, nothing, or
  * `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`. Files are read by the caller.
  */
-import { readDuration } from '../../base/duration.ts';
+import { parseDurationOrError } from '../../base/duration.ts';
 
-export type TokenOptions =
+export type AuthTokenOptions =
   | { readonly kind: 'simple' }
   /** Without tokens. */
   | { readonly kind: '' }
   | {
       readonly kind: 'jwt';
-      readonly signMethod: JwtMethod;
+      readonly signMethod: JwtSignMethod;
       /** Paths; empty = not given. */
       readonly publicKeyFile: string;
       readonly privateKeyFile: string;
       readonly ttlMs: number;
     };
 
-export const jwtMethods = [
+export const jwtSignMethods = [
   'HS256',
   'HS384',
   'HS512',
@@ -32,42 +32,42 @@ export const jwtMethods = [
   'ES512',
   'EdDSA',
 ] as const;
-export type JwtMethod = (typeof jwtMethods)[number];
+export type JwtSignMethod = (typeof jwtSignMethods)[number];
 
 /** An invalid `--auth-token` or key file, with which the member does not start. */
-export class TokenOptionsError extends Error {
+export class AuthTokenOptionsError extends Error {
   readonly code = 'auth-token';
 }
 
 const jwtTtlMsDefault = 5 * 60_000;
 
-/** @throws TokenOptionsError with etcd's text */
-export function parseTokenOptions(text: string): TokenOptions {
+/** @throws AuthTokenOptionsError with etcd's text */
+export function parseAuthTokenOptions(text: string): AuthTokenOptions {
   const [kind, ...rest] = text.split(',');
   const options = new Map<string, string>();
   for (const option of rest) {
     const pair = option.split('=');
     const name = pair[0] ?? '';
-    if (pair.length !== 2 || options.has(name)) throw new TokenOptionsError('auth: invalid auth options');
+    if (pair.length !== 2 || options.has(name)) throw new AuthTokenOptionsError('auth: invalid auth options');
     options.set(name, pair[1] ?? '');
   }
   if (kind === 'simple' || kind === '') return { kind };
-  if (kind !== 'jwt') throw new TokenOptionsError('auth: invalid auth options');
-  const signMethod = jwtMethods.find((m) => m === options.get('sign-method'));
-  if (signMethod === undefined) throw new TokenOptionsError('auth: invalid auth signature method');
+  if (kind !== 'jwt') throw new AuthTokenOptionsError('auth: invalid auth options');
+  const signMethod = jwtSignMethods.find((m) => m === options.get('sign-method'));
+  if (signMethod === undefined) throw new AuthTokenOptionsError('auth: invalid auth signature method');
   const ttl = options.get('ttl') ?? '';
   return {
     kind,
     signMethod,
     publicKeyFile: options.get('pub-key') ?? '',
     privateKeyFile: options.get('priv-key') ?? '',
-    ttlMs: ttl === '' ? jwtTtlMsDefault : durationMs(ttl),
+    ttlMs: ttl === '' ? jwtTtlMsDefault : parseTtlMs(ttl),
   };
 }
 
-/** @throws TokenOptionsError */
-function durationMs(text: string): number {
-  const ms = readDuration(text);
-  if (typeof ms === 'string') throw new TokenOptionsError(ms);
+/** @throws AuthTokenOptionsError */
+function parseTtlMs(text: string): number {
+  const ms = parseDurationOrError(text);
+  if (typeof ms === 'string') throw new AuthTokenOptionsError(ms);
   return ms;
 }

@@ -29,7 +29,7 @@ export interface TokenProvider {
 }
 
 /** The part of a provider that stores nothing. */
-export abstract class UnstoredTokens implements TokenProvider {
+export abstract class StatelessTokenProvider implements TokenProvider {
   abstract assign(of: Parameters<TokenProvider['assign']>[0]): ReturnType<TokenProvider['assign']>;
   abstract info(token: string): AuthInfo | undefined;
 

@@ -11,9 +11,9 @@ import type { Backend } from '../../store/backend.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
 import { type WalObserver } from '../wal/wal.ts';
-import { type DataPaths } from './data-dir.ts';
-import type { Replay } from '../wal/replay.ts';
-import type { UrlComparison } from './same-urls.ts';
+import { type DataDirPaths } from './data-dir.ts';
+import type { WalReplayResult } from '../wal/replay.ts';
+import type { PeerUrlComparer } from './same-urls.ts';
 
 export interface BootstrapOptions {
   readonly config: ServerConfig;
@@ -21,7 +21,7 @@ export interface BootstrapOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
-  readonly paths: DataPaths;
+  readonly paths: DataDirPaths;
   readonly backend: Backend;
   readonly walObserver: WalObserver;
   /** Absent: etcd's 64 MB. */
@@ -31,7 +31,7 @@ export interface BootstrapOptions {
   /** Called when a write or sync of the WAL has failed. */
   readonly onDiskError: (error: DiskError) => void;
   /** Decides whether two peer URLs lead to the same address. */
-  readonly urls: UrlComparison;
+  readonly urls: PeerUrlComparer;
   /**
    * Asks the members of a running cluster for their member list and versions. Not needed by a
    * member without peers.
@@ -43,17 +43,17 @@ export interface BootstrapOptions {
    */
   readonly installDatabase: (metadata: SnapshotMetadata) => Promise<Backend>;
   /** Finds the copy from before a rescue, if the member has run with it instead of this directory. */
-  readonly copyInUse?: ((own: OwnLog) => Promise<string | undefined>) | undefined;
+  readonly copyInUse?: ((own: LocalRaftLog) => Promise<string | undefined>) | undefined;
 }
 
 /** A member's log after its newest snapshot. */
-export interface OwnLog {
-  readonly wal: Pick<Replay, 'metadata' | 'entries' | 'lastIndex'>;
+export interface LocalRaftLog {
+  readonly wal: Pick<WalReplayResult, 'metadata' | 'entries' | 'lastIndex'>;
   readonly snapshotIndex: number;
   readonly snapshotTerm: number;
 }
 
-export interface Bootstrapped {
+export interface BootstrapResult {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
   readonly wal: WAL;
@@ -80,11 +80,11 @@ export class BootstrapError extends Error {
 }
 
 /** What a member with an empty log starts with. */
-export function emptyStart(
+export function emptyLogBootstrapState(
   { backend }: BootstrapOptions,
   wal: WAL,
   snapshotter: Snapshotter,
-): Omit<Bootstrapped, 'memberId' | 'clusterId' | 'remotes'> {
+): Omit<BootstrapResult, 'memberId' | 'clusterId' | 'remotes'> {
   const hardState = { term: 0, vote: 0n, commit: 0 };
   const raftInitial = { hardState, confState: emptyConfState(), entries: [], snapshotIndex: 0, snapshotTerm: 0, applied: 0 };
   return { wal, snapshotter, raftInitial, snapshotIndex: 0, repaired: false, backend };

@@ -3,26 +3,26 @@
  * cluster (D-11), or the state in its snapshot, log and backend, which must agree with each other
  * (D-6, F-6, F-12).
  */
-import { BootstrapError, type Bootstrapped, type BootstrapOptions } from './bootstrap-options.ts';
-import { begin, founding } from './founding.ts';
-import { join, othersWithData, refuseSecondStart } from './joining.ts';
-import { restart } from './restart.ts';
+import { BootstrapError, type BootstrapResult, type BootstrapOptions } from './bootstrap-options.ts';
+import { bootstrapNewCluster, computeNewClusterState } from './founding.ts';
+import { joinExistingCluster, findBootstrappedPeers, refuseAlreadyBootstrapped } from './joining.ts';
+import { bootstrapFromDataDir } from './restart.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import type { Disk } from '../../base/disk.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
-import { type DataPaths, DataRefused } from './data-dir.ts';
+import { type DataDirPaths, UnusableDataError } from './data-dir.ts';
 
-export { BootstrapError, type Bootstrapped };
+export { BootstrapError, type BootstrapResult };
 export { checkInitialCluster } from './founding.ts';
 
 /** Whether the directory belongs to a member that has started before. */
-export function isInitialized(disk: Disk, paths: DataPaths): boolean {
+export function isDataDirInitialized(disk: Disk, paths: DataDirPaths): boolean {
   return WAL.exists(disk, paths.walDir);
 }
 
 /** @throws BootstrapError, DataRefused, WalError, SnapshotError, DiskError */
-export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped> {
+export async function bootstrap(options: BootstrapOptions): Promise<BootstrapResult> {
   const { disk, paths, log } = options;
   const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log, encoding: options.snapshotEncoding });
   snapshotter.removeOrphans();
@@ -35,28 +35,28 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
     observer: options.walObserver,
     ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
   };
-  if (!isInitialized(disk, paths)) return freshStart(options, walOptions, snapshotter);
+  if (!isDataDirInitialized(disk, paths)) return freshStart(options, walOptions, snapshotter);
   // No refusal: a member that was killed during its first start looks the same.
   if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
     log.warn(
       'the data directory is empty, but --wal-dir contains a log: going on as the member that wrote it. To start as a new member, empty both directories',
       { 'data-dir': paths.dataDir, 'wal-dir': paths.walDir },
     );
-  return restart(options, walOptions, snapshotter);
+  return bootstrapFromDataDir(options, walOptions, snapshotter);
 }
 
-async function freshStart(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<Bootstrapped> {
+async function freshStart(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<BootstrapResult> {
   const { config, backend, paths } = options;
   if (backend.consistentIndex > 0) {
-    throw new DataRefused(
+    throw new UnusableDataError(
       `${paths.backendDir} holds data up to raft index ${backend.consistentIndex}, but there is no WAL in ${paths.walDir}: acknowledged writes would be lost; ` +
         'restore the WAL, or remove this member from the cluster and add it again with an empty data directory',
     );
   }
-  if (config.initialClusterState === 'existing') return join(options, walOptions, snapshotter);
-  const first = await founding(options);
-  await refuseSecondStart(options, first);
-  const others = await othersWithData(options, first);
+  if (config.initialClusterState === 'existing') return joinExistingCluster(options, walOptions, snapshotter);
+  const first = await computeNewClusterState(options);
+  await refuseAlreadyBootstrapped(options, first);
+  const others = await findBootstrappedPeers(options, first);
   const wal = WAL.create(walOptions, Metadata.encode({ NodeID: first.memberId, ClusterID: first.clusterId }));
-  return begin(options, { first, others, wal, snapshotter });
+  return bootstrapNewCluster(options, { first, others, wal, snapshotter });
 }

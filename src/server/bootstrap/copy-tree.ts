@@ -2,18 +2,18 @@
 import type { Disk } from '../../base/disk.ts';
 
 /** Bytes copied at a time. */
-const copyBytes = 1024 * 1024;
+const copyChunkBytes = 1024 * 1024;
 
 /**
  * Copies a file. Afterwards its content is durable, but its name may not be yet. @throws DiskError
  */
-export function copyFile(disk: Disk, from: string, to: string, mode = 0o600): void {
+export function copyFileDurably(disk: Disk, from: string, to: string, mode = 0o600): void {
   const source = disk.open(from, { write: false });
   const target = disk.open(to, { write: true, create: true, truncate: true, mode });
   try {
     const size = source.size();
-    const buffer = Buffer.alloc(copyBytes);
-    const zeros = Buffer.alloc(copyBytes);
+    const buffer = Buffer.alloc(copyChunkBytes);
+    const zeros = Buffer.alloc(copyChunkBytes);
     for (let at = 0; ;) {
       const n = source.read(buffer, at);
       if (n === 0) break;
@@ -34,14 +34,14 @@ export function copyFile(disk: Disk, from: string, to: string, mode = 0o600): vo
  * Copies a file, or a directory with its content; does nothing if `from` does not exist. Afterwards
  * the content is durable, but the name `to` may not be yet. @throws DiskError
  */
-export function copyTree(disk: Disk, from: string, to: string): void {
+export function copyTreeDurably(disk: Disk, from: string, to: string): void {
   const stat = disk.stat(from);
   if (stat === undefined) return;
   if (!stat.isDirectory) {
-    copyFile(disk, from, to, stat.mode & 0o777);
+    copyFileDurably(disk, from, to, stat.mode & 0o777);
     return;
   }
   disk.mkdir(to, stat.mode & 0o777);
-  for (const name of disk.list(from)) copyTree(disk, `${from}/${name}`, `${to}/${name}`);
+  for (const name of disk.list(from)) copyTreeDurably(disk, `${from}/${name}`, `${to}/${name}`);
   disk.syncDir(to);
 }

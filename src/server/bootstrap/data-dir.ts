@@ -5,7 +5,7 @@
 import { DiskError, type Disk, type DiskFile, type DiskLock } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { ServerConfig } from '../config/config.ts';
-import { makeDirs } from '../../store/files.ts';
+import { makeDirsDurably } from '../../store/files.ts';
 
 const dirMode = 0o700;
 /** Names that etcd and this program create directly in the data directory. */
@@ -14,9 +14,9 @@ const knownNames = new Set(['member', 'fixtures']);
  * This file is in `member` until an offline tool has completed the directory. The tool has a lock on
  * it as long as it runs.
  */
-export const incompleteMark = 'incomplete';
+export const incompleteMarkerFile = 'incomplete';
 
-export interface DataPaths {
+export interface DataDirPaths {
   readonly dataDir: string;
   readonly memberDir: string;
   readonly snapDir: string;
@@ -28,25 +28,25 @@ export interface DataPaths {
  * Data that this program must not touch: damaged, from another member or program, or written by a
  * newer version. Exit code 20.
  */
-export class DataRefused extends Error {
+export class UnusableDataError extends Error {
   readonly code = 'data-refused';
 }
 
 /**
  * Another process has locked the directory. This is an ordinary error at the start: exit code 1.
  */
-export class DataDirBusy extends Error {
+export class DataDirLockedError extends Error {
   readonly code = 'data-dir-busy';
 }
 
 /** Removes slashes at the end. */
-export function stripped(path: string): string {
+export function stripTrailingSlashes(path: string): string {
   return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path;
 }
 
 /** No path ends with a slash, so that a name with an ending lies beside the directory. */
-export function dataPaths(config: Pick<ServerConfig, 'dataDir' | 'walDir'>): DataPaths {
-  const dataDir = stripped(config.dataDir);
+export function resolveDataDirPaths(config: Pick<ServerConfig, 'dataDir' | 'walDir'>): DataDirPaths {
+  const dataDir = stripTrailingSlashes(config.dataDir);
   const memberDir = `${dataDir}/member`;
   const snapDir = `${memberDir}/snap`;
   return {
@@ -54,30 +54,30 @@ export function dataPaths(config: Pick<ServerConfig, 'dataDir' | 'walDir'>): Dat
     memberDir,
     snapDir,
     backendDir: `${snapDir}/db`,
-    walDir: config.walDir === '' ? `${memberDir}/wal` : stripped(config.walDir),
+    walDir: config.walDir === '' ? `${memberDir}/wal` : stripTrailingSlashes(config.walDir),
   };
 }
 
 /**
  * Creates the directories and takes the lock (rule D-14). The kernel releases it when the process
  * ends, so a restart after kill -9 works.
- * @throws DataDirBusy, DataRefused, DiskError
+ * @throws DataDirLockedError, DataRefused, DiskError
  */
-export function openDataDir(disk: Disk, paths: DataPaths, log: Log): DiskLock {
+export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock {
   makeDir(disk, paths.dataDir, log);
   for (const name of disk.list(paths.dataDir)) {
-    if (name === 'proxy') throw new DataRefused(`invalid datadir: ${paths.dataDir}/proxy is of a v2 proxy, which no longer exists`);
+    if (name === 'proxy') throw new UnusableDataError(`invalid datadir: ${paths.dataDir}/proxy is of a v2 proxy, which no longer exists`);
     if (!knownNames.has(name)) log.warn('found invalid file under data directory', { filename: name, 'data-dir': paths.dataDir });
   }
   makeDir(disk, paths.memberDir, log);
   const lock = disk.lock(`${paths.memberDir}/lock`);
-  if (lock === undefined) throw new DataDirBusy(`the data directory ${paths.dataDir} is in use by another process`);
+  if (lock === undefined) throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by another process`);
   try {
-    const incomplete = incompleteness(disk, paths);
+    const incomplete = detectIncompleteDataDir(disk, paths);
     if (incomplete === 'being written')
-      throw new DataDirBusy(`a restore or a conversion into ${paths.dataDir} is running: start the member when that has ended`);
+      throw new DataDirLockedError(`a restore or a conversion into ${paths.dataDir} is running: start the member when that has ended`);
     if (incomplete === 'left') {
-      throw new DataRefused(
+      throw new UnusableDataError(
         `${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end; remove the directory and do it again`,
       );
     }
@@ -93,8 +93,8 @@ export function openDataDir(disk: Disk, paths: DataPaths, log: Log): DiskLock {
  * Whether an offline tool is writing the directory, or has left it incomplete; undefined for a complete
  * one.
  */
-export function incompleteness(disk: Disk, { memberDir }: Pick<DataPaths, 'memberDir'>): 'being written' | 'left' | undefined {
-  const path = `${memberDir}/${incompleteMark}`;
+export function detectIncompleteDataDir(disk: Disk, { memberDir }: Pick<DataDirPaths, 'memberDir'>): 'being written' | 'left' | undefined {
+  const path = `${memberDir}/${incompleteMarkerFile}`;
   if (disk.stat(path) === undefined) return undefined;
   let mark: DiskFile;
   try {
@@ -113,18 +113,18 @@ export function incompleteness(disk: Disk, { memberDir }: Pick<DataPaths, 'membe
 function makeDir(disk: Disk, path: string, log: Log): void {
   const stat = disk.stat(path);
   if (stat === undefined) {
-    makeDirs(disk, path, dirMode);
+    makeDirsDurably(disk, path, dirMode);
     return;
   }
   if (!stat.isDirectory) throw new DiskError({ code: 'ENOTDIR', path, op: 'mkdir' });
   if ((stat.mode & 0o777) !== dirMode) {
     log.warn('check file permission', {
-      error: `directory ${JSON.stringify(path)} exist, but the permission is "${modeText(stat.mode)}". The recommended permission is "-rwx------" to prevent possible unprivileged access to the data`,
+      error: `directory ${JSON.stringify(path)} exist, but the permission is "${formatFileMode(stat.mode)}". The recommended permission is "-rwx------" to prevent possible unprivileged access to the data`,
     });
   }
 }
 
-function modeText(mode: number): string {
+function formatFileMode(mode: number): string {
   const bits = 'rwxrwxrwx';
   let out = 'd';
   for (let i = 0; i < 9; i++) out += (mode >> (8 - i)) & 1 ? bits[i] : '-';

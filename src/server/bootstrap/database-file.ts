@@ -23,29 +23,29 @@ import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
 import type { Backend } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
-import { refuseLaterFormat } from '../../store/revlog/open-log.ts';
-import { isRemoved, moveDirectory, removeDirectory } from './move-directory.ts';
+import { refuseNewerFormat } from '../../store/revlog/open-log.ts';
+import { isPartlyRemovedDir, moveDirectory, removeDirectory } from './move-directory.ts';
 
 /**
  * Larger stores are not exported at a stop. This size takes some 3 s, and service managers allow 10
  * s or more.
  */
-export const exportBytesMax = 256 * 1024 * 1024;
+export const bboltExportBytesMax = 256 * 1024 * 1024;
 /** Both meta pages of a bbolt file. */
-const headBytes = 8192;
+const metaPagesBytes = 8192;
 
 /**
  * The content of `member/snap/db`: the store; nothing; a bbolt file of this program that another
  * program has changed since; or a bbolt file of etcd, in a directory that this program has never
  * used.
  */
-export type DatabaseKind = 'store' | 'none' | 'changed' | 'foreign';
+export type DatabaseFileKind = 'store' | 'none' | 'changed' | 'foreign';
 
 /** Moves the store to its place if it is current. @throws DiskError, NewerFormatError */
-export function settleDatabase(disk: Disk, snapDir: string): DatabaseKind {
-  const { db, store, exported, export_, adopted } = namesIn(snapDir);
+export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFileKind {
+  const { db, store, exported, export_, adopted } = databasePathsIn(snapDir);
   disk.removeTree(export_);
-  for (const dir of [db, store]) if (disk.stat(dir)?.isDirectory === true && isRemoved(disk, dir)) disk.removeTree(dir);
+  for (const dir of [db, store]) if (disk.stat(dir)?.isDirectory === true && isPartlyRemovedDir(disk, dir)) disk.removeTree(dir);
   let stat = disk.stat(db);
   if (stat === undefined && disk.stat(adopted) !== undefined) {
     disk.rename(adopted, db);
@@ -64,9 +64,9 @@ export function settleDatabase(disk: Disk, snapDir: string): DatabaseKind {
     // crash.
     return disk.stat(exported) === undefined ? 'foreign' : 'changed';
   }
-  if (disk.stat(store)?.isDirectory === true) refuseLaterFormat(disk, store);
+  if (disk.stat(store)?.isDirectory === true) refuseNewerFormat(disk, store);
   if (stat !== undefined) {
-    if (!sameHead(disk, db, exported)) return 'changed';
+    if (!haveSameMetaPages(disk, db, exported)) return 'changed';
     disk.unlink(db);
     disk.syncDir(snapDir);
   }
@@ -82,8 +82,8 @@ export function settleDatabase(disk: Disk, snapDir: string): DatabaseKind {
  * changed
  * @throws DiskError
  */
-export function setFileAside(disk: Disk, snapDir: string): string | undefined {
-  const { db, store, damaged } = namesIn(snapDir);
+export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string | undefined {
+  const { db, store, damaged } = databasePathsIn(snapDir);
   if (disk.stat(store)?.isDirectory !== true) return undefined;
   disk.rename(db, damaged);
   disk.syncDir(snapDir);
@@ -92,8 +92,8 @@ export function setFileAside(disk: Disk, snapDir: string): string | undefined {
 }
 
 /** Puts a store that was made from the bbolt file into its place. @throws DiskError */
-export function adoptStore(disk: Disk, snapDir: string, built: string): void {
-  const { db, store, adopted } = namesIn(snapDir);
+export function installConvertedStore(disk: Disk, snapDir: string, built: string): void {
+  const { db, store, adopted } = databasePathsIn(snapDir);
   removeDirectory(disk, store);
   disk.syncDir(snapDir);
   disk.rename(db, adopted);
@@ -103,7 +103,7 @@ export function adoptStore(disk: Disk, snapDir: string, built: string): void {
   disk.removeTree(adopted);
 }
 
-export interface CloseOptions {
+export interface CloseStoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
@@ -117,9 +117,9 @@ export interface CloseOptions {
  *
  * @throws DiskError  of the store itself
  */
-export async function closeStore(options: CloseOptions): Promise<void> {
+export async function closeAndExportStore(options: CloseStoreOptions): Promise<void> {
   const { disk, log, snapDir, backend } = options;
-  const { export_ } = namesIn(snapDir);
+  const { export_ } = databasePathsIn(snapDir);
   const softly = async (work: () => boolean | Promise<boolean>): Promise<boolean> => {
     try {
       return await work();
@@ -130,12 +130,12 @@ export async function closeStore(options: CloseOptions): Promise<void> {
       return false;
     }
   };
-  const exported = await softly(() => exportDatabase(options));
+  const exported = await softly(() => exportStoreToBbolt(options));
   await backend.close();
   const left =
     exported &&
     (await softly(() => {
-      leaveDatabaseFile(disk, snapDir);
+      installExportedDatabase(disk, snapDir);
       return true;
     }));
   if (!left) await softly(() => (disk.removeTree(export_), true));
@@ -146,12 +146,12 @@ export async function closeStore(options: CloseOptions): Promise<void> {
  * the store is too large for that or for the disk
  * @throws DiskError, CorruptError
  */
-export async function exportDatabase({ disk, clock, log, snapDir, backend }: CloseOptions): Promise<boolean> {
-  const { export_, exported } = namesIn(snapDir);
-  if (backend.sizeInUseBytes > exportBytesMax) {
+export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }: CloseStoreOptions): Promise<boolean> {
+  const { export_, exported } = databasePathsIn(snapDir);
+  if (backend.sizeInUseBytes > bboltExportBytesMax) {
     log.info('the store is too large to be left as a bbolt file at each stop; tsetcd util migrate-to-etcd makes one', {
       'size-in-use-bytes': backend.sizeInUseBytes,
-      'bytes-max': exportBytesMax,
+      'bytes-max': bboltExportBytesMax,
     });
     return false;
   }
@@ -168,7 +168,7 @@ export async function exportDatabase({ disk, clock, log, snapDir, backend }: Clo
     const file = disk.open(export_, { write: true, create: true, truncate: true, mode: 0o600 });
     try {
       for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) {
-        head ??= piece.slice(0, headBytes);
+        head ??= piece.slice(0, metaPagesBytes);
         file.write(piece, at);
         at += piece.length;
       }
@@ -191,11 +191,11 @@ export async function exportDatabase({ disk, clock, log, snapDir, backend }: Clo
 }
 
 /**
- * Moves the exported file to its place. Call this after `exportDatabase`, when the store is closed.
+ * Moves the exported file to its place. Call this after `exportStoreToBbolt`, when the store is closed.
  * @throws DiskError
  */
-export function leaveDatabaseFile(disk: Disk, snapDir: string): void {
-  const { db, store, export_ } = namesIn(snapDir);
+export function installExportedDatabase(disk: Disk, snapDir: string): void {
+  const { db, store, export_ } = databasePathsIn(snapDir);
   disk.removeTree(store);
   disk.syncDir(snapDir);
   moveDirectory(disk, db, store);
@@ -203,7 +203,7 @@ export function leaveDatabaseFile(disk: Disk, snapDir: string): void {
   disk.syncDir(snapDir);
 }
 
-interface Names {
+interface DatabasePaths {
   readonly db: string;
   readonly store: string;
   readonly exported: string;
@@ -212,7 +212,7 @@ interface Names {
   readonly damaged: string;
 }
 
-function namesIn(snapDir: string): Names {
+function databasePathsIn(snapDir: string): DatabasePaths {
   const db = `${snapDir}/db`;
   return {
     db,
@@ -224,20 +224,20 @@ function namesIn(snapDir: string): Names {
   };
 }
 
-function sameHead(disk: Disk, a: string, b: string): boolean {
-  const left = headOf(disk, a);
-  const right = headOf(disk, b);
+function haveSameMetaPages(disk: Disk, a: string, b: string): boolean {
+  const left = readMetaPages(disk, a);
+  const right = readMetaPages(disk, b);
   return left !== undefined && right !== undefined && left.equals(right);
 }
 
 /** Undefined for a file that is missing, too short or cannot be read. */
-function headOf(disk: Disk, path: string): Buffer | undefined {
+function readMetaPages(disk: Disk, path: string): Buffer | undefined {
   if (disk.stat(path) === undefined) return undefined;
   try {
     const file = disk.open(path, { write: false });
     try {
-      const head = Buffer.alloc(headBytes);
-      return file.read(head, 0) === headBytes ? head : undefined;
+      const head = Buffer.alloc(metaPagesBytes);
+      return file.read(head, 0) === metaPagesBytes ? head : undefined;
     } finally {
       file.close();
     }

@@ -1,7 +1,7 @@
 /** Checks whether a member belongs to the initial cluster of its configuration. */
-import type { UrlComparison } from './same-urls.ts';
+import type { PeerUrlComparer } from './same-urls.ts';
 
-export interface InitialCluster {
+export interface InitialClusterConfig {
   readonly name: string;
   /** Peer URLs by name. */
   readonly cluster: ReadonlyMap<string, readonly string[]>;
@@ -13,13 +13,13 @@ export interface InitialCluster {
  * @returns the problem in etcd's words; undefined if the initial cluster contains the member's name
  * and URLs, and no URL twice
  */
-export async function initialClusterProblem(of: InitialCluster, urls: UrlComparison): Promise<string | undefined> {
+export async function findInitialClusterProblem(of: InitialClusterConfig, urls: PeerUrlComparer): Promise<string | undefined> {
   const { name, cluster, advertised } = of;
   const own = cluster.get(name);
   if (own === undefined) return `couldn't find local name ${JSON.stringify(name)} in the initial cluster configuration`;
   const seen = new Set<string>();
   for (const url of [...cluster.values()].flat()) {
-    if (seen.has(url)) return `initial cluster ${clusterText(cluster)} has duplicate url`;
+    if (seen.has(url)) return `initial cluster ${formatInitialCluster(cluster)} has duplicate url`;
     seen.add(url);
   }
   const { same, left, right, unknownHost } = await urls.compare(advertised, own);
@@ -37,10 +37,10 @@ export async function initialClusterProblem(of: InitialCluster, urls: UrlCompari
     return `--initial-cluster has ${named} but missing from --initial-advertise-peer-urls=${[...advertised].sort().join(',')} (${why})`;
   }
   const extra = [...advertised].sort().filter((u) => !own.includes(u));
-  return `--initial-advertise-peer-urls has ${extra.join(',')} but missing from --initial-cluster=${clusterText(cluster)} (${why})`;
+  return `--initial-advertise-peer-urls has ${extra.join(',')} but missing from --initial-cluster=${formatInitialCluster(cluster)} (${why})`;
 }
 
-function clusterText(cluster: ReadonlyMap<string, readonly string[]>): string {
+function formatInitialCluster(cluster: ReadonlyMap<string, readonly string[]>): string {
   return [...cluster]
     .flatMap(([name, urls]) => urls.map((u) => `${name}=${u}`))
     .sort()

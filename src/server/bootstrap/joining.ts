@@ -1,19 +1,19 @@
 /** Starts a member that joins a running cluster: it asks the others for the members. */
-import { BootstrapError, type Bootstrapped, type BootstrapOptions, emptyStart } from './bootstrap-options.ts';
-import { checkInitialCluster, type Founding } from './founding.ts';
-import { tooOldToJoin, type RemoteClusterSource, type RemoteClusterView } from '../membership/remote-cluster.ts';
-import { compareMinors, isMinorBefore } from '../../base/version.ts';
+import { BootstrapError, type BootstrapResult, type BootstrapOptions, emptyLogBootstrapState } from './bootstrap-options.ts';
+import { checkInitialCluster, type NewClusterState } from './founding.ts';
+import { checkJoinableClusterVersion, type RemoteClusterSource, type RemoteClusterView } from '../membership/remote-cluster.ts';
+import { compareMinorVersions, isPreviousMinorVersion } from '../../base/version.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { idText } from '../membership/ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
-import { refuseForgetful } from './forgetful.ts';
-import type { UrlComparison } from './same-urls.ts';
+import { refuseLostData } from './forgetful.ts';
+import type { PeerUrlComparer } from './same-urls.ts';
 
 /** Time limit for the list of members (etcd's bootstrap timeout). */
 const remoteMembersMs = 10_000;
@@ -27,26 +27,26 @@ const remoteDowngradeMs = 1000;
  * A member of this cluster that has lost its data must not come back as new: its votes and
  * acknowledgements are forgotten (G-R-3).
  */
-export async function refuseSecondStart(options: BootstrapOptions, first: Founding): Promise<void> {
+export async function refuseAlreadyBootstrapped(options: BootstrapOptions, first: NewClusterState): Promise<void> {
   const { config, remote } = options;
-  const urls = otherUrls(config);
+  const urls = otherInitialPeerUrls(config);
   if (remote === undefined || urls.length === 0) return;
   const cluster = await remote.members(urls, secondStartMs);
   if (cluster === undefined) return;
-  await refuseForgetful(options, cluster, first.memberId);
-  refuseAdded(cluster, first.memberId, config);
+  await refuseLostData(options, cluster, first.memberId);
+  refuseNewClusterIfAdded(cluster, first.memberId, config);
 }
 
 /**
  * Refuses to found a cluster when a running one waits for this member. It would get another id than
  * it has there, and the others would send it away.
  */
-function refuseAdded({ members }: RemoteClusterView, memberId: MemberId, { name, initialCluster }: ServerConfig): void {
-  const own = textOf(initialCluster.get(name) ?? []);
-  const added = members.find((m) => m.id !== memberId && m.name === '' && m.clientUrls.length === 0 && textOf(m.peerUrls) === own);
+function refuseNewClusterIfAdded({ members }: RemoteClusterView, memberId: MemberId, { name, initialCluster }: ServerConfig): void {
+  const own = formatUrls(initialCluster.get(name) ?? []);
+  const added = members.find((m) => m.id !== memberId && m.name === '' && m.clientUrls.length === 0 && formatUrls(m.peerUrls) === own);
   if (added === undefined) return;
   throw new BootstrapError(
-    `a running cluster waits for this member, which was added to it as ${idText(added.id)}: start it with --initial-cluster-state=existing`,
+    `a running cluster waits for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing`,
   );
 }
 
@@ -56,15 +56,15 @@ function refuseAdded({ members }: RemoteClusterView, memberId: MemberId, { name,
  * were restored from a backup begin with a snapshot that has the index of those entries: raft would
  * take the new member for one that has the snapshot, and never send it.
  */
-export async function othersWithData(options: BootstrapOptions, first: Founding): Promise<readonly ClusterMember[]> {
+export async function findBootstrappedPeers(options: BootstrapOptions, first: NewClusterState): Promise<readonly ClusterMember[]> {
   const { config, remote } = options;
   const found = await Promise.all(
-    otherUrls(config).map(async (url): Promise<readonly ClusterMember[]> => {
+    otherInitialPeerUrls(config).map(async (url): Promise<readonly ClusterMember[]> => {
       const cluster = await remote?.members([url], secondStartMs, true);
       if (remote?.hasBegun === undefined || cluster?.clusterId !== first.clusterId) return [];
       if (!cluster.members.some((m) => m.id === first.memberId)) return [];
       // It may not have answered the first question, and raft cannot tell a member that lost its data.
-      await refuseForgetful(options, cluster, first.memberId);
+      await refuseLostData(options, cluster, first.memberId);
       return (await remote.hasBegun(url, remoteVersionMs)) ? cluster.members : [];
     }),
   );
@@ -72,7 +72,7 @@ export async function othersWithData(options: BootstrapOptions, first: Founding)
 }
 
 /** Peer URLs of the initial cluster's other members, sorted. */
-export function otherUrls(config: ServerConfig): string[] {
+export function otherInitialPeerUrls(config: ServerConfig): string[] {
   const urls: string[] = [];
   for (const [name, peerUrls] of config.initialCluster) if (name !== config.name) urls.push(...peerUrls);
   return urls.sort();
@@ -84,12 +84,12 @@ export function otherUrls(config: ServerConfig): string[] {
  * learn that only from a member to which it connects itself. If no member is known or answers, it
  * waits.
  */
-export async function remotesOf(
+export async function fetchRemotePeers(
   { config, remote }: BootstrapOptions,
   memberId: MemberId,
   clusterId: bigint,
 ): Promise<readonly ClusterMember[]> {
-  const urls = otherUrls(config);
+  const urls = otherInitialPeerUrls(config);
   const cluster = urls.length === 0 ? undefined : await remote?.members(urls, remoteMembersMs);
   return cluster?.clusterId === clusterId ? cluster.members.filter((m) => m.id !== memberId) : [];
 }
@@ -98,56 +98,56 @@ export async function remotesOf(
  * Starts a member that was added to a running cluster. It gets its ids from there, and everything
  * else through raft.
  */
-export async function join(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<Bootstrapped> {
+export async function joinExistingCluster(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<BootstrapResult> {
   const { config, remote, serverVersion, log } = options;
   await checkInitialCluster(config, options.urls);
-  const cluster = await remote?.members(otherUrls(config), remoteMembersMs);
+  const cluster = await remote?.members(otherInitialPeerUrls(config), remoteMembersMs);
   if (remote === undefined || cluster === undefined) {
     throw new BootstrapError('cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs');
   }
   const memberId = await matchMembers(config, cluster, options.urls);
-  await refuseForgetful(options, cluster, memberId);
+  await refuseLostData(options, cluster, memberId);
   const others = cluster.members.filter((m) => m.id !== memberId);
   await checkVersions(others, remote, serverVersion, log);
-  checkLearners(config, cluster.members);
+  checkMaxLearners(config, cluster.members);
   const wal = WAL.create(walOptions, Metadata.encode({ NodeID: memberId, ClusterID: cluster.clusterId }));
   log.info('joining an existing cluster', { 'local-member-id': memberId, 'cluster-id': cluster.clusterId });
-  return { ...emptyStart(options, wal, snapshotter), memberId, clusterId: cluster.clusterId, remotes: others };
+  return { ...emptyLogBootstrapState(options, wal, snapshotter), memberId, clusterId: cluster.clusterId, remotes: others };
 }
 
 /**
  * Finds this member's id in the cluster. The configured members must match those of the cluster by
  * their URLs. @throws BootstrapError
  */
-async function matchMembers(config: ServerConfig, cluster: RemoteClusterView, urls: UrlComparison): Promise<MemberId> {
+async function matchMembers(config: ServerConfig, cluster: RemoteClusterView, urls: PeerUrlComparer): Promise<MemberId> {
   const shown = cluster.members.map(
     (m) =>
-      `&{ID:${idText(m.id)} RaftAttributes:{PeerURLs:[${m.peerUrls.join(' ')}] IsLearner:${m.isLearner}} Attributes:{Name:${m.name} ClientURLs:[${m.clientUrls.join(' ')}]}}`,
+      `&{ID:${formatIdAsHex(m.id)} RaftAttributes:{PeerURLs:[${m.peerUrls.join(' ')}] IsLearner:${m.isLearner}} Attributes:{Name:${m.name} ClientURLs:[${m.clientUrls.join(' ')}]}}`,
   );
   const refuse = (why: string): BootstrapError =>
     new BootstrapError(
-      `error validating peerURLs {ClusterID:${idText(cluster.clusterId)} Members:[${shown.join(' ')}] RemovedMemberIDs:[]}: ${why}`,
+      `error validating peerURLs {ClusterID:${formatIdAsHex(cluster.clusterId)} Members:[${shown.join(' ')}] RemovedMemberIDs:[]}: ${why}`,
     );
   if (cluster.members.length !== config.initialCluster.size) throw refuse('member count is unequal');
   let own: MemberId | undefined;
-  const left = new Map(cluster.members.map((m) => [textOf(m.peerUrls), m]));
+  const left = new Map(cluster.members.map((m) => [formatUrls(m.peerUrls), m]));
   // Match URLs with the same text first. Host names are resolved only for the rest, since those of
   // a member that is down may not resolve.
-  const spelled = [...config.initialCluster].sort(([, a], [, b]) => Number(left.has(textOf(b))) - Number(left.has(textOf(a))));
+  const spelled = [...config.initialCluster].sort(([, a], [, b]) => Number(left.has(formatUrls(b))) - Number(left.has(formatUrls(a))));
   for (const [name, peerUrls] of spelled) {
-    let match = left.get(textOf(peerUrls));
+    let match = left.get(formatUrls(peerUrls));
     for (const m of left.values()) if (match === undefined && (await urls.compare(m.peerUrls, peerUrls)).same) match = m;
     if (match === undefined) {
       throw refuse(`unmatched member while checking PeerURLs (${JSON.stringify(peerUrls)} of ${JSON.stringify(name)} are no member's)`);
     }
-    left.delete(textOf(match.peerUrls));
+    left.delete(formatUrls(match.peerUrls));
     if (name === config.name) own = match.id;
   }
   invariant(own !== undefined, 'the member is part of its cluster');
   return own;
 }
 
-function textOf(urls: readonly string[]): string {
+function formatUrls(urls: readonly string[]): string {
   return [...urls].sort().join(',');
 }
 
@@ -157,7 +157,7 @@ function textOf(urls: readonly string[]): string {
  *
  * @throws BootstrapError
  */
-export function checkLearners({ maxLearners }: ServerConfig, members: readonly ClusterMember[]): void {
+export function checkMaxLearners({ maxLearners }: ServerConfig, members: readonly ClusterMember[]): void {
   const learners = members.filter((m) => m.isLearner).length;
   if (learners > maxLearners)
     throw new BootstrapError(
@@ -179,20 +179,20 @@ async function checkVersions(
   }
   // Only a cluster with a quorum can answer. A single member that waits for this one as its second
   // has none.
-  const patienceMs = found.some(({ cluster }) => compareMinors(cluster, serverVersion) > 0) ? remoteVersionMs : remoteDowngradeMs;
+  const patienceMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0) ? remoteVersionMs : remoteDowngradeMs;
   const answers = await Promise.all(found.map(({ member }) => remote.downgradeEnabled(member.peerUrls, patienceMs)));
   // A cluster that is being downgraded accepts members of the target version, while its own version
   // is still the next higher one.
   const fits = answers.includes(true)
-    ? (cluster: string): boolean => isMinorBefore(serverVersion, cluster)
-    : (cluster: string): boolean => tooOldToJoin(cluster) === undefined && compareMinors(cluster, serverVersion) <= 0;
+    ? (cluster: string): boolean => isPreviousMinorVersion(serverVersion, cluster)
+    : (cluster: string): boolean => checkJoinableClusterVersion(cluster) === undefined && compareMinorVersions(cluster, serverVersion) <= 0;
   for (const { member, cluster } of found) {
     if (fits(cluster)) continue;
     log.warn('cluster version of remote member is not compatible', {
       'remote-member-id': member.id,
       'remote-member-cluster-version': cluster,
     });
-    const why = tooOldToJoin(cluster);
+    const why = checkJoinableClusterVersion(cluster);
     throw new BootstrapError(`incompatible with current running cluster${why === undefined ? '' : `: ${why}`}`);
   }
   if (found.length === 0) throw new BootstrapError('incompatible with current running cluster');

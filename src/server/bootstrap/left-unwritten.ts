@@ -5,7 +5,7 @@
 import { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType } from '../../raft/types.ts';
-import { isFormerRequest } from '../apply/former-request.ts';
+import { isV2Request } from '../apply/former-request.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import { decodeMemberContext } from '../membership/member-json.ts';
 
@@ -14,8 +14,8 @@ import { decodeMemberContext } from '../membership/member-json.ts';
  * since: it can still return to them without losing anything. Read from the log, since the store forgets
  * them early, and may lie in another directory than the log.
  */
-export function leftUnwritten(entries: readonly Entry[]): readonly ClusterMember[] {
-  const since = entries.slice(entries.findLastIndex((entry) => !isOfLoneStart(entry)) + 1);
+export function findRejoinableMembers(entries: readonly Entry[]): readonly ClusterMember[] {
+  const since = entries.slice(entries.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);
   return since.flatMap(({ Type, Data }) => {
     if (Type !== EntryType.EntryConfChange) return [];
     const { type, nodeId, context } = ConfChangeCodec.decode(Data);
@@ -32,7 +32,7 @@ export function leftUnwritten(entries: readonly Entry[]): readonly ClusterMember
  * as ending a lease whose time is over. A client may also ask for some of the latter, but the others come
  * to the same.
  */
-const lossless: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
+const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
   'ID',
   'header',
   'range',
@@ -52,10 +52,10 @@ const lossless: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
 ]);
 
 /** Whether a member that goes on alone may have this entry although nobody has written anything there. */
-export function isOfLoneStart({ Type, Data }: Entry): boolean {
+export function isForcedStartEntry({ Type, Data }: Entry): boolean {
   if (Type === EntryType.EntryConfChange) return ConfChangeCodec.decode(Data).id === 0n;
   if (Type !== EntryType.EntryNormal) return false;
   // A new leader begins with an empty entry; etcd 3.5 announced itself by the former API.
-  if (Data.length === 0 || isFormerRequest(Data)) return true;
-  return Object.entries(InternalRaftRequest.decode(Data)).every(([name, value]) => value === undefined || lossless.has(name));
+  if (Data.length === 0 || isV2Request(Data)) return true;
+  return Object.entries(InternalRaftRequest.decode(Data)).every(([name, value]) => value === undefined || discardableRequests.has(name));
 }

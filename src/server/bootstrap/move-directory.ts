@@ -6,25 +6,25 @@
  * after a crash, the remains do not count as a complete directory.
  */
 import { type Disk, DiskError } from '../../base/disk.ts';
-import { parentOf } from '../../store/files.ts';
-import { copyTree } from './copy-tree.ts';
+import { parentDirPath } from '../../store/files.ts';
+import { copyTreeDurably } from './copy-tree.ts';
 
-const mark = 'removing';
+const removalMarkerFile = 'removing';
 
 /**
  * Renames a directory. `to` must not exist, and must have the same parent. At any moment, at least
  * one of the two is complete. The result is durable when this returns. @throws DiskError
  */
 export function moveDirectory(disk: Disk, from: string, to: string): void {
-  const parent = parentOf(to);
+  const parent = parentDirPath(to);
   try {
     disk.rename(from, to);
   } catch (error) {
-    if (!isForeign(error)) throw error;
+    if (!isCrossDeviceError(error)) throw error;
     const copy = `${to}.copy`;
     disk.removeTree(copy);
     try {
-      copyTree(disk, from, copy);
+      copyTreeDurably(disk, from, copy);
       disk.rename(copy, to);
     } catch (failed) {
       disk.removeTree(copy);
@@ -37,24 +37,24 @@ export function moveDirectory(disk: Disk, from: string, to: string): void {
 }
 
 /**
- * Removes a tree. If a crash interrupts it, `isRemoved` recognises the remains. @throws DiskError
+ * Removes a tree. If a crash interrupts it, `isPartlyRemovedDir` recognises the remains. @throws DiskError
  */
 export function removeDirectory(disk: Disk, path: string): void {
   if (disk.stat(path) === undefined) return;
-  disk.open(`${path}/${mark}`, { write: true, create: true }).close();
+  disk.open(`${path}/${removalMarkerFile}`, { write: true, create: true }).close();
   disk.syncDir(path);
-  for (const name of disk.list(path)) if (name !== mark) disk.removeTree(`${path}/${name}`);
+  for (const name of disk.list(path)) if (name !== removalMarkerFile) disk.removeTree(`${path}/${name}`);
   disk.syncDir(path);
   disk.removeTree(path);
 }
 
 /** Whether a directory contains only the remains of an interrupted removal. */
-export function isRemoved(disk: Disk, path: string): boolean {
+export function isPartlyRemovedDir(disk: Disk, path: string): boolean {
   const names = disk.list(path);
-  return names.length === 0 || names.includes(mark);
+  return names.length === 0 || names.includes(removalMarkerFile);
 }
 
 /** Whether a rename failed because the directory came from another layer or file system. */
-export function isForeign(error: unknown): boolean {
+export function isCrossDeviceError(error: unknown): boolean {
   return error instanceof DiskError && error.code === 'EXDEV';
 }

@@ -11,7 +11,7 @@
  *
  * The old store serves reads until it is replaced, so no reader meets a closed store.
  */
-import { buildStore } from '../../store/bbolt/build-store.ts';
+import { buildStoreFromBolt } from '../../store/bbolt/build-store.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
@@ -19,11 +19,11 @@ import { failpoint } from '../../base/failpoint.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import type { SnapshotMetadata } from '../../raft/types.ts';
-import { confStateOfMembers, membersIn } from '../membership/conf-state.ts';
-import { removeInBackground, type Submit } from '../../store/files.ts';
+import { confStateOfMembers, readStoredMembers } from '../membership/conf-state.ts';
+import { removeDirInBackground, type SubmitDiskJob } from '../../store/files.ts';
 import { type LogBackend } from '../../store/revlog/log-backend.ts';
 import { hex16 } from '../wal/format.ts';
-import { isForeign, removeDirectory } from './move-directory.ts';
+import { isCrossDeviceError, removeDirectory } from './move-directory.ts';
 
 export interface ReceivedDatabaseOptions {
   readonly disk: Disk;
@@ -49,7 +49,7 @@ export interface ReceivedDatabaseOptions {
  * Replaces the store. Calls `swapped` in the turn of the replacement, and resolves when the new store
  * is durable; never if the current one is closed first. @throws BoltError, DiskError
  */
-export async function installDatabase(options: ReceivedDatabaseOptions, swapped: (next: LogBackend) => void): Promise<void> {
+export async function installReceivedDatabase(options: ReceivedDatabaseOptions, swapped: (next: LogBackend) => void): Promise<void> {
   const { disk, clock, log, path, snapDir, backendDir, metadata, former } = options;
   const start = clock.mono();
   const isStore = disk.stat(path)?.isDirectory === true;
@@ -59,7 +59,7 @@ export async function installDatabase(options: ReceivedDatabaseOptions, swapped:
   if (!isStore) {
     disk.removeTree(built);
     if (options.build !== undefined) await options.build(path, built);
-    else await buildStore({ disk, clock, log, from: path, to: built });
+    else await buildStoreFromBolt({ disk, clock, log, from: path, to: built });
     log.info('imported the received database', { path, took: formatDuration(clock.mono() - start) });
   }
 
@@ -72,7 +72,7 @@ export async function installDatabase(options: ReceivedDatabaseOptions, swapped:
   try {
     disk.rename(backendDir, outgoing);
   } catch (error) {
-    if (!isForeign(error)) throw error;
+    if (!isCrossDeviceError(error)) throw error;
     removeDirectory(disk, backendDir);
   }
   disk.rename(built, backendDir);
@@ -87,20 +87,20 @@ export async function installDatabase(options: ReceivedDatabaseOptions, swapped:
     // If the database is newer than its snapshot, use the members that it contains. The
     // configuration in it may be older: after a restore, etcd leaves that unchanged until the next
     // change.
-    const members = next.consistentIndex > metadata.index ? membersIn(next) : [];
+    const members = next.consistentIndex > metadata.index ? readStoredMembers(next) : [];
     next.setConfState(members.length === 0 ? metadata.confState : confStateOfMembers(members));
   }
   swapped(next);
   // The store must be durable before the received database may be removed.
   const durable = new Promise<void>((resolve) => next.commit(resolve));
-  await Promise.all([durable, removeFormer(disk, outgoing, `${snapDir}/tmp-removed-db`)]);
+  await Promise.all([durable, removeOldStore(disk, outgoing, `${snapDir}/tmp-removed-db`)]);
 }
 
-function removeFormer(disk: Disk, dir: string, aside: string): Promise<void> {
+function removeOldStore(disk: Disk, dir: string, aside: string): Promise<void> {
   const thread = disk.thread('snapshot');
-  const submit: Submit = (ops, done) => {
+  const submit: SubmitDiskJob = (ops, done) => {
     thread.submit(ops, done);
     return true;
   };
-  return new Promise<void>((done) => removeInBackground({ disk, dir, aside, submit, done })).finally(() => thread.close());
+  return new Promise<void>((done) => removeDirInBackground({ disk, dir, aside, submit, done })).finally(() => thread.close());
 }

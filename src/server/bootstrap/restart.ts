@@ -2,54 +2,54 @@
  * Starts a member that has run before, from its snapshot, log and store. These must agree with each
  * other (D-6, F-6, F-12).
  */
-import { type Bootstrapped, type BootstrapOptions, emptyStart } from './bootstrap-options.ts';
-import { refuseCopy } from './copied-data.ts';
-import { refuseEnding, refuseOutdated } from './forced.ts';
-import { begin, founding } from './founding.ts';
-import { leftUnwritten } from './left-unwritten.ts';
-import { checkLearners, othersWithData, remotesOf } from './joining.ts';
-import { compareMinors } from '../../base/version.ts';
+import { type BootstrapResult, type BootstrapOptions, emptyLogBootstrapState } from './bootstrap-options.ts';
+import { refuseCopiedDataDir } from './copied-data.ts';
+import { refuseUnsafeForce, refuseOutdatedRescueDir } from './forced.ts';
+import { bootstrapNewCluster, computeNewClusterState } from './founding.ts';
+import { findRejoinableMembers } from './left-unwritten.ts';
+import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers } from './joining.ts';
+import { compareMinorVersions } from '../../base/version.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
-import { utf8, utf8Text } from '../../base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { type ConfState, emptyConfState, type Entry, type HardState, type MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { noteForcedOut } from '../membership/forced-out.ts';
-import { idText } from '../membership/ids.ts';
-import { membersIn, strangersIn, withoutStrangers } from '../membership/conf-state.ts';
+import { recordForceRemovedMembers } from '../membership/forced-out.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import { readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
 import type { Backend } from '../../store/backend.ts';
-import { openRecovered, type Recovered } from '../snap/recover.ts';
+import { openWalAtNewestSnapshot, type RecoveredWal } from '../snap/recover.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WalOptions } from '../wal/wal.ts';
-import { DataRefused } from './data-dir.ts';
-import { isOnlyVoter, soleMember } from './sole-member.ts';
+import { UnusableDataError } from './data-dir.ts';
+import { isOnlyVoter, planForceNewCluster } from './sole-member.ts';
 
 /** What the member had when it last stopped. */
-interface Former {
+interface PersistedState {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
-  readonly recovered: Recovered;
+  readonly recovered: RecoveredWal;
   readonly snapshotIndex: number;
   readonly snapshotTerm: number;
   readonly backend: Backend;
 }
 
-export async function restart(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<Bootstrapped> {
-  const recovered = openRecovered(walOptions, snapshotter);
+export async function bootstrapFromDataDir(options: BootstrapOptions, walOptions: WalOptions, snapshotter: Snapshotter): Promise<BootstrapResult> {
+  const recovered = openWalAtNewestSnapshot(walOptions, snapshotter);
   const { wal } = recovered;
   try {
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(recovered.metadata);
     const { index: snapshotIndex = 0, term: snapshotTerm = 0 } = recovered.snapshot?.metadata ?? {};
-    const backend = await snapshotInstalled(options, recovered, snapshotter);
-    const former: Former = { memberId, clusterId, recovered, snapshotIndex, snapshotTerm, backend };
+    const backend = await finishSnapshotInstall(options, recovered, snapshotter);
+    const former: PersistedState = { memberId, clusterId, recovered, snapshotIndex, snapshotTerm, backend };
     const empty = recovered.entries.length === 0 && recovered.hardState.term === 0 && snapshotIndex === 0;
-    if (empty && backend.consistentIndex === 0) return await startAgain(options, former, snapshotter);
-    refuseForeign(options, former, snapshotter);
-    await refuseCopy({ ...options, backend }, former);
-    const left = leftUnwritten(recovered.entries);
-    if (left.length > 0) await refuseOutdated(options, { wal: recovered, snapshotIndex, snapshotTerm });
-    await refuseEnding({ ...options, backend }, { ...former, left });
-    return await goOn(options, former, snapshotter);
+    if (empty && backend.consistentIndex === 0) return await retryFirstStart(options, former, snapshotter);
+    refuseMismatchedData(options, former, snapshotter);
+    await refuseCopiedDataDir({ ...options, backend }, former);
+    const left = findRejoinableMembers(recovered.entries);
+    if (left.length > 0) await refuseOutdatedRescueDir(options, { wal: recovered, snapshotIndex, snapshotTerm });
+    await refuseUnsafeForce({ ...options, backend }, { ...former, left });
+    return await resumeFromLog(options, former, snapshotter);
   } catch (error) {
     await wal.close();
     throw error;
@@ -60,7 +60,7 @@ export async function restart(options: BootstrapOptions, walOptions: WalOptions,
  * Returns the store. If a received snapshot was saved, but had not replaced the store yet, it does
  * so now.
  */
-async function snapshotInstalled(options: BootstrapOptions, recovered: Recovered, snapshotter: Snapshotter): Promise<Backend> {
+async function finishSnapshotInstall(options: BootstrapOptions, recovered: RecoveredWal, snapshotter: Snapshotter): Promise<Backend> {
   const { backend, disk, log } = options;
   const metadata = recovered.snapshot?.metadata;
   if (metadata === undefined || backend.consistentIndex >= metadata.index) return backend;
@@ -70,48 +70,48 @@ async function snapshotInstalled(options: BootstrapOptions, recovered: Recovered
 }
 
 /** Repeats a first start that was interrupted before it wrote an entry or a vote (D-11). */
-async function startAgain(options: BootstrapOptions, former: Former, snapshotter: Snapshotter): Promise<Bootstrapped> {
+async function retryFirstStart(options: BootstrapOptions, former: PersistedState, snapshotter: Snapshotter): Promise<BootstrapResult> {
   const { memberId, clusterId, recovered } = former;
   const { wal } = recovered;
   if (options.config.initialClusterState === 'existing')
-    return { ...emptyStart(options, wal, snapshotter), memberId, clusterId, remotes: await remotesOf(options, memberId, clusterId) };
-  const first = await founding(options);
+    return { ...emptyLogBootstrapState(options, wal, snapshotter), memberId, clusterId, remotes: await fetchRemotePeers(options, memberId, clusterId) };
+  const first = await computeNewClusterState(options);
   if (first.memberId !== memberId || first.clusterId !== clusterId)
-    throw new DataRefused(
-      `${options.paths.walDir} was made for member ${idText(memberId)} of cluster ${idText(clusterId)}, not for this configuration`,
+    throw new UnusableDataError(
+      `${options.paths.walDir} was made for member ${formatIdAsHex(memberId)} of cluster ${formatIdAsHex(clusterId)}, not for this configuration`,
     );
-  return begin(options, { first, others: await othersWithData(options, first), wal, snapshotter });
+  return bootstrapNewCluster(options, { first, others: await findBootstrappedPeers(options, first), wal, snapshotter });
 }
 
 /**
- * @throws DataRefused if store, log and snapshots do not belong together, or the member must not
+ * @throws UnusableDataError if store, log and snapshots do not belong together, or the member must not
  * continue
  */
-function refuseForeign({ paths, serverVersion }: BootstrapOptions, former: Former, snapshotter: Snapshotter): void {
+function refuseMismatchedData({ paths, serverVersion }: BootstrapOptions, former: PersistedState, snapshotter: Snapshotter): void {
   const { memberId, recovered, snapshotIndex, snapshotTerm, backend } = former;
   const { consistentIndex, consistentTerm } = backend;
   refuseNewerVersion(backend, serverVersion);
-  if (backend.get('members_removed', utf8(idText(memberId))) !== undefined)
-    throw new DataRefused(`member ${idText(memberId)} has been permanently removed from the cluster; its data directory must be removed`);
+  if (backend.get('members_removed', utf8Bytes(formatIdAsHex(memberId))) !== undefined)
+    throw new UnusableDataError(`member ${formatIdAsHex(memberId)} has been permanently removed from the cluster; its data directory must be removed`);
   if (consistentIndex < snapshotIndex)
-    throw new DataRefused(
+    throw new UnusableDataError(
       `failed to find database snapshot file (snap: snapshot file doesn't exist): ${snapshotter.databasePath(snapshotIndex)}; ` +
         `the store reaches raft index ${consistentIndex}, the newest snapshot ${snapshotIndex}`,
     );
   if (recovered.lastIndex < consistentIndex)
-    throw new DataRefused(
+    throw new UnusableDataError(
       `the WAL in ${paths.walDir} ends at raft index ${recovered.lastIndex}, before what the store holds (${consistentIndex}): acknowledged writes would be lost; ` +
         'remove this member from the cluster and add it again with an empty data directory',
     );
   const termThere = termOf(recovered.entries, snapshotIndex, snapshotTerm, consistentIndex);
   if (consistentIndex > 0 && termThere !== undefined && termThere !== consistentTerm)
-    throw new DataRefused(
+    throw new UnusableDataError(
       `the store in ${paths.backendDir} and the WAL in ${paths.walDir} do not belong together: raft index ${consistentIndex} has term ${consistentTerm} in the one and ${termThere} in the other`,
     );
 }
 
 /** Continues with raft's former state; with `--force-new-cluster`, as the only member. */
-async function goOn(options: BootstrapOptions, former: Former, snapshotter: Snapshotter): Promise<Bootstrapped> {
+async function resumeFromLog(options: BootstrapOptions, former: PersistedState, snapshotter: Snapshotter): Promise<BootstrapResult> {
   const { config, log } = options;
   const { memberId, clusterId, recovered, snapshotIndex, snapshotTerm, backend } = former;
   const { wal } = recovered;
@@ -124,7 +124,7 @@ async function goOn(options: BootstrapOptions, former: Former, snapshotter: Snap
     backend,
     log,
   );
-  const withRaft = (hardState: HardState, entries: readonly Entry[], remotes: readonly ClusterMember[]): Bootstrapped => ({
+  const withRaft = (hardState: HardState, entries: readonly Entry[], remotes: readonly ClusterMember[]): BootstrapResult => ({
     memberId,
     clusterId,
     wal,
@@ -141,7 +141,7 @@ async function goOn(options: BootstrapOptions, former: Former, snapshotter: Snap
     // The flag is often left in the settings. The only voter acknowledges an entry as soon as it is in
     // its log, so after a crash, acknowledged writes lie beyond the saved commit index.
     const entries = isOnlyVoter({ config, memberId, backend, entries: committed }) ? recovered.entries : committed;
-    const { hardState, added } = soleMember({
+    const { hardState, added } = planForceNewCluster({
       config,
       memberId,
       backend,
@@ -151,15 +151,15 @@ async function goOn(options: BootstrapOptions, former: Former, snapshotter: Snap
       hardState: recovered.hardState,
     });
     log.info('forcing restart member', { ...ids, 'wal-commit-index': commit, 'commit-index': hardState.commit });
-    noteForcedOut(options.disk, options.paths.memberDir, { added, nowMs: options.clock.wall(), log });
+    recordForceRemovedMembers(options.disk, options.paths.memberDir, { added, nowMs: options.clock.wall(), log });
     await new Promise<void>((resolve) => wal.save(added, hardState, true, resolve));
     return withRaft(hardState, [...entries, ...added], []);
   }
-  checkLearners(config, membersIn(backend));
+  checkMaxLearners(config, readStoredMembers(backend));
   log.info('restarting local member', { ...ids, 'commit-index': commit });
   // A member that founded its cluster has the others in its log.
   const joins = consistentIndex === 0 && (config.initialClusterState === 'existing' || recovered.lastIndex === 0);
-  const remotes = joins ? await remotesOf(options, memberId, clusterId) : [];
+  const remotes = joins ? await fetchRemotePeers(options, memberId, clusterId) : [];
   return withRaft({ ...recovered.hardState, commit }, recovered.entries, remotes);
 }
 
@@ -169,14 +169,14 @@ async function goOn(options: BootstrapOptions, former: Former, snapshotter: Snap
  * answer, so that a member might never be elected.
  */
 function checkedConfState(confState: ConfState, backend: Backend, log: Log): ConfState {
-  const known = new Set(membersIn(backend).map((m) => m.id));
-  const strangers = known.size === 0 ? [] : strangersIn(confState, known);
+  const known = new Set(readStoredMembers(backend).map((m) => m.id));
+  const strangers = known.size === 0 ? [] : unknownIdsInConfState(confState, known);
   if (strangers.length === 0) return confState;
   log.warn("raft's configuration names voters or learners that are no members of the cluster; going on without them", {
-    'unknown-member-ids': strangers.map(idText),
-    'member-ids': [...known].map(idText),
+    'unknown-member-ids': strangers.map(formatIdAsHex),
+    'member-ids': [...known].map(formatIdAsHex),
   });
-  const checked = withoutStrangers(confState, known);
+  const checked = confStateWithoutUnknownIds(confState, known);
   backend.setConfState(checked);
   return checked;
 }
@@ -194,11 +194,11 @@ function refuseNewerVersion(backend: Backend, serverVersion: string): void {
     ['cluster', 'clusterVersion'],
     ['meta', 'storageVersion'],
   ] as const) {
-    const stored = backend.get(bucket, utf8(key));
+    const stored = backend.get(bucket, utf8Bytes(key));
     if (stored === undefined) continue;
     const version = utf8Text(stored);
-    if (compareMinors(version, serverVersion) > 0) {
-      throw new DataRefused(
+    if (compareMinorVersions(version, serverVersion) > 0) {
+      throw new UnusableDataError(
         `invalid downgrade; server version is lower than determined cluster version (server ${serverVersion}, data ${version})`,
       );
     }

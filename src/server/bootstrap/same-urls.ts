@@ -8,7 +8,7 @@
 import type { Clock } from '../../base/clock.ts';
 
 /** Returns the first address of a host; undefined while there is none. */
-export type ResolveHost = (host: string) => Promise<string | undefined>;
+export type HostResolver = (host: string) => Promise<string | undefined>;
 
 /**
  * Time limit for resolving names, ms. Some names, such as those of pods, appear only while the
@@ -18,16 +18,16 @@ const resolveMsMax = 30_000;
 const retryMs = 1000;
 
 /** The compared lists, and the host without an address if that prevented the comparison. */
-export interface Compared {
+export interface UrlComparisonResult {
   readonly same: boolean;
   readonly left: readonly string[];
   readonly right: readonly string[];
   readonly unknownHost: string | undefined;
 }
 
-export class UrlComparison {
+export class PeerUrlComparer {
   readonly #clock: Pick<Clock, 'mono' | 'after'>;
-  readonly #resolve: ResolveHost | undefined;
+  readonly #resolve: HostResolver | undefined;
   readonly #addresses = new Map<string, string>();
   #endMs: number | undefined;
 
@@ -35,12 +35,12 @@ export class UrlComparison {
    * Use one object for all comparisons of a start: they share answers, and the time limit for
    * resolving. Without `resolve`, only the texts are compared.
    */
-  constructor(clock: Pick<Clock, 'mono' | 'after'>, resolve: ResolveHost | undefined) {
+  constructor(clock: Pick<Clock, 'mono' | 'after'>, resolve: HostResolver | undefined) {
     this.#clock = clock;
     this.#resolve = resolve;
   }
 
-  async compare(a: readonly string[], b: readonly string[]): Promise<Compared> {
+  async compare(a: readonly string[], b: readonly string[]): Promise<UrlComparisonResult> {
     const left = [...a].sort();
     const right = [...b].sort();
     const asText = { same: equalLists(left, right), left, right, unknownHost: undefined };
@@ -49,7 +49,7 @@ export class UrlComparison {
     for (const list of [left, right]) {
       const out: string[] = [];
       for (const url of list) {
-        const host = hostOf(url);
+        const host = hostToResolve(url);
         const address = host === undefined ? undefined : await this.#address(host);
         if (host !== undefined && address === undefined) return { ...asText, unknownHost: host };
         out.push(address === undefined ? url : withHost(url, address));
@@ -77,7 +77,7 @@ export class UrlComparison {
  * The host of a URL if it has to be resolved; undefined for addresses, `localhost` and unix
  * sockets.
  */
-function hostOf(url: string): string | undefined {
+function hostToResolve(url: string): string | undefined {
   const host = /^https?:\/\/([^:/[\]]+):\d+/.exec(url)?.[1];
   return host === undefined || host === 'localhost' || /^[\d.]+$/.test(host) ? undefined : host;
 }

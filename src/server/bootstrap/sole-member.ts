@@ -6,11 +6,11 @@
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType, type HardState, type MemberId } from '../../raft/types.ts';
 import type { ServerConfig } from '../config/config.ts';
-import { Cluster, type ClusterMember } from '../membership/cluster.ts';
+import { ClusterMembership, type ClusterMember } from '../membership/cluster.ts';
 import { decodeMemberContext, encodeMemberContext } from '../membership/member-json.ts';
 import type { Backend } from '../../store/backend.ts';
 
-export interface SoleMemberOptions {
+export interface ForceNewClusterOptions {
   readonly config: Pick<ServerConfig, 'initialAdvertisePeerUrls' | 'maxLearners'>;
   readonly memberId: MemberId;
   readonly backend: Pick<Backend, 'consistentIndex' | 'get' | 'entries'>;
@@ -25,7 +25,7 @@ export interface SoleMemberOptions {
  * Returns the entries to append, and the hard state in which they are committed. Does not write
  * anything.
  */
-export function soleMember(of: SoleMemberOptions): { readonly added: Entry[]; readonly hardState: HardState } {
+export function planForceNewCluster(of: ForceNewClusterOptions): { readonly added: Entry[]; readonly hardState: HardState } {
   const { config, memberId, entries, snapshotIndex, snapshotTerm, hardState } = of;
   const members = membersAfter(of);
   const last = entries.at(-1);
@@ -60,7 +60,7 @@ export function soleMember(of: SoleMemberOptions): { readonly added: Entry[]; re
 }
 
 /** Whether the member is the only voter after these entries. */
-export function isOnlyVoter(of: Pick<SoleMemberOptions, 'config' | 'memberId' | 'backend' | 'entries'>): boolean {
+export function isOnlyVoter(of: Pick<ForceNewClusterOptions, 'config' | 'memberId' | 'backend' | 'entries'>): boolean {
   const voters = membersAfter(of).filter((m) => !m.isLearner);
   return voters.length === 1 && voters[0]?.id === of.memberId;
 }
@@ -69,8 +69,8 @@ export function isOnlyVoter(of: Pick<SoleMemberOptions, 'config' | 'memberId' | 
  * Computes the members after all entries are applied. Some changes are refused, by the same rules
  * as when they are applied.
  */
-function membersAfter({ config, backend, entries }: Pick<SoleMemberOptions, 'config' | 'backend' | 'entries'>): ClusterMember[] {
-  const cluster = new Cluster(
+function membersAfter({ config, backend, entries }: Pick<ForceNewClusterOptions, 'config' | 'backend' | 'entries'>): ClusterMember[] {
+  const cluster = new ClusterMembership(
     {
       get: (bucket, key) => backend.get(bucket, key),
       entries: (bucket) => backend.entries(bucket),

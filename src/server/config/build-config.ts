@@ -2,14 +2,14 @@
 import { splitHostPort } from '../../base/host-port.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { AuditConfig, ServerConfig } from './config.ts';
-import { featureGates, flagTable } from './flag-table.ts';
-import { type FlagValue, flagText, parseFlagValue, parseRetention, parseUrls, ValueError } from './flag-values.ts';
-import { joinOf, reachedUrls } from './join.ts';
+import { featureGates, serverFlagTable } from './flag-table.ts';
+import { type ServerFlagValue, formatServerFlagValue, parseFlagValue, parseCompactionRetention, parseUrlListFlag, FlagValueError } from './flag-values.ts';
+import { parseJoinConfig, deriveAdvertiseUrls } from './join.ts';
 import { ConfigError } from './config-error.ts';
-import type { Options, Remark } from './options.ts';
+import type { RawServerOptions, DeferredLogMessage } from './options.ts';
 import { parseLogRotation } from './log-rotation.ts';
-import { checkHttp2Suites, cipherList, isSecureUrl, missingSuites, type TlsConfig, tlsVersion } from './tls.ts';
-import { isOrigin } from '../../base/origin.ts';
+import { checkHttp2CipherSuites, toOpenSslCipherList, isSecureUrl, unsupportedCipherSuites, type TlsConfig, parseTlsVersion } from './tls.ts';
+import { isHttpOrigin } from '../../base/origin.ts';
 
 const electionMsMax = 50_000;
 /** etcd's recommended maximum; above it there is only a warning. */
@@ -20,9 +20,9 @@ const peerTimeoutMsMin = 5000;
 /** With shorter intervals, progress notices would crowd out events. */
 const progressMsMin = 100;
 
-export interface BuiltConfig {
+export interface ServerConfigResult {
   readonly config: ServerConfig;
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly DeferredLogMessage[];
 }
 
 /** Flags that etcd will remove, with its warning for each. */
@@ -35,7 +35,7 @@ const deprecated: readonly (readonly [flag: string, message: string])[] = [
 ];
 
 /** @throws ConfigError */
-function auditOf(text: (name: string) => string, list: (name: string) => readonly string[]): AuditConfig | undefined {
+function buildAuditConfig(text: (name: string) => string, list: (name: string) => readonly string[]): AuditConfig | undefined {
   const file = text('audit-log');
   if (file === '') return undefined;
   try {
@@ -50,14 +50,14 @@ function auditOf(text: (name: string) => string, list: (name: string) => readonl
  * listens on all interfaces and advertises no address; it then advertises this one
  * @throws ConfigError of kind `verify` or `setup`
  */
-export function buildConfig(options: Options, defaultHost: () => string | undefined = () => undefined): BuiltConfig {
-  const remarks: Remark[] = [...options.remarks];
-  const flags = valuesOf(options);
+export function buildServerConfig(options: RawServerOptions, defaultHost: () => string | undefined = () => undefined): ServerConfigResult {
+  const remarks: DeferredLogMessage[] = [...options.remarks];
+  const flags = typedFlagValues(options);
   const { given } = flags;
 
   refuseUnavailable(options);
   verify(flags, remarks);
-  const join = joinOf(options);
+  const join = parseJoinConfig(options);
   // Applies only to the command line and the environment.
   if (join === undefined && options.configFile === undefined && given('listen-client-urls') && !given('advertise-client-urls')) {
     throw new ConfigError('verify', '--advertise-client-urls is required when --listen-client-urls is set explicitly', {
@@ -72,28 +72,28 @@ export function buildConfig(options: Options, defaultHost: () => string | undefi
     throw new ConfigError('verify', 'enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint');
   }
 
-  const place = placeOf(flags, join, remarks, defaultHost);
-  const compaction = compactionOf(flags);
-  remarkOn(flags, gate, remarks);
-  const tls = tlsOf(flags, remarks);
+  const place = buildMemberSettings(flags, join, remarks, defaultHost);
+  const compaction = buildCompactionSettings(flags);
+  warnOfUnadvisedSettings(flags, gate, remarks);
+  const tls = buildTlsSettings(flags, remarks);
   const config: ServerConfig = Object.freeze({
     ...place,
-    ...raftOf(flags),
-    ...storeOf(flags, gate),
+    ...buildRaftSettings(flags),
+    ...buildStoreSettings(flags, gate),
     ...compaction,
-    ...callsOf(flags, gate),
+    ...buildRequestSettings(flags, gate),
     ...tls,
-    ...reportsOf(flags, gate),
+    ...buildObservabilitySettings(flags, gate),
     featureGates: gates,
   } satisfies ServerConfig);
   return { config, remarks };
 }
 
-type Values = ReturnType<typeof valuesOf>;
-type Gate = (name: string) => boolean;
+type TypedFlagValues = ReturnType<typeof typedFlagValues>;
+type FeatureGateLookup = (name: string) => boolean;
 
 /** Typed access to the values of flags. */
-function valuesOf(options: Options) {
+function typedFlagValues(options: RawServerOptions) {
   return {
     text: (name: string): string => options.values.get(name) as string,
     number: (name: string): number => options.values.get(name) as number,
@@ -104,10 +104,10 @@ function valuesOf(options: Options) {
 }
 
 /** The member's name, addresses and cluster. */
-function placeOf(
-  { text, number, bool, list, given }: Values,
+function buildMemberSettings(
+  { text, number, bool, list, given }: TypedFlagValues,
   join: ServerConfig['join'],
-  remarks: Remark[],
+  remarks: DeferredLogMessage[],
   defaultHost: () => string | undefined,
 ) {
   const name = text('name');
@@ -124,7 +124,7 @@ function placeOf(
   const dataDir = text('data-dir') === '' ? `${name}.etcd` : text('data-dir');
   const advertise = (kind: 'peer' | 'client', urls: readonly string[]): readonly string[] => {
     if (join !== undefined && !given(kind === 'peer' ? 'initial-advertise-peer-urls' : 'advertise-client-urls'))
-      return reachedUrls(list(`listen-${kind}-urls`), defaultHost);
+      return deriveAdvertiseUrls(list(`listen-${kind}-urls`), defaultHost);
     const port = portOnAllInterfaces(list(`listen-${kind}-urls`)[0]);
     if (port === undefined || urls.length !== 1 || urls[0] !== defaultAdvertised[kind]) return urls;
     const host = defaultHost();
@@ -137,7 +137,7 @@ function placeOf(
   const advertiseClient = advertise('client', list('advertise-client-urls'));
   // With a new name or a detected address and no given cluster, the cluster consists of this
   // member.
-  const discovery = discoveryOf({ text, number, bool, list });
+  const discovery = buildDiscoveryConfig({ text, number, bool, list });
   const discovers = discovery !== undefined || text('discovery-srv-name') !== '';
   const clusterText =
     discovers && !given('initial-cluster')
@@ -171,13 +171,13 @@ function placeOf(
   };
 }
 
-function compactionOf({ text, bool }: Values) {
+function buildCompactionSettings({ text, bool }: TypedFlagValues) {
   const mode = text('auto-compaction-mode') === 'revision' ? 'revision' : 'periodic';
   let retention: number;
   try {
-    retention = parseRetention(mode, text('auto-compaction-retention'));
+    retention = parseCompactionRetention(mode, text('auto-compaction-retention'));
   } catch (error) {
-    if (!(error instanceof ValueError)) throw error;
+    if (!(error instanceof FlagValueError)) throw error;
     throw new ConfigError('setup', `error parsing CompactionRetention: ${error.message}`);
   }
 
@@ -189,7 +189,7 @@ function compactionOf({ text, bool }: Values) {
 }
 
 /** Warns of settings that are allowed but not recommended. */
-function remarkOn({ number, bool }: Values, gate: Gate, remarks: Remark[]): void {
+function warnOfUnadvisedSettings({ number, bool }: TypedFlagValues, gate: FeatureGateLookup, remarks: DeferredLogMessage[]): void {
   const quota = number('quota-backend-bytes');
   if (quota > quotaBytesAdvised) {
     remarks.push({
@@ -223,29 +223,29 @@ function remarkOn({ number, bool }: Values, gate: Gate, remarks: Remark[]): void
   }
 }
 
-function tlsOf({ text, number, bool, list }: Values, remarks: Remark[]) {
+function buildTlsSettings({ text, number, bool, list }: TypedFlagValues, remarks: DeferredLogMessage[]) {
   const clientTls = tlsConfig('', { text, bool, list });
   const peerTls = tlsConfig('peer-', { text, bool, list });
   checkPeerSchemes(peerTls, { list }, remarks);
   checkSchemes(clientTls, { list }, remarks);
 
   const suites = list('cipher-suites');
-  if (list('listen-client-urls').some(isSecureUrl)) asSetup(() => checkHttp2Suites(suites));
-  const missing = missingSuites(suites);
+  if (list('listen-client-urls').some(isSecureUrl)) asSetup(() => checkHttp2CipherSuites(suites));
+  const missing = unsupportedCipherSuites(suites);
   if (missing.length > 0)
     remarks.push({ level: 'warn', message: 'TLS cipher suites are left out: this build does not have them', fields: { missing } });
   return {
     clientTls,
     peerTls,
     cipherSuites: suites,
-    cipherList: asSetup(() => cipherList(suites)),
-    tlsMinVersion: tlsVersion(text('tls-min-version')) ?? 'TLSv1.2',
-    tlsMaxVersion: tlsVersion(text('tls-max-version')),
+    cipherList: asSetup(() => toOpenSslCipherList(suites)),
+    tlsMinVersion: parseTlsVersion(text('tls-min-version')) ?? 'TLSv1.2',
+    tlsMaxVersion: parseTlsVersion(text('tls-max-version')),
     selfSignedCertValidityYears: number('self-signed-cert-validity'),
   } as const;
 }
 
-function raftOf({ number, bool }: Values) {
+function buildRaftSettings({ number, bool }: TypedFlagValues) {
   return {
     forceNewCluster: bool('force-new-cluster'),
     strictReconfigCheck: bool('strict-reconfig-check'),
@@ -260,7 +260,7 @@ function raftOf({ number, bool }: Values) {
   };
 }
 
-function storeOf({ number, bool }: Values, gate: Gate) {
+function buildStoreSettings({ number, bool }: TypedFlagValues, gate: FeatureGateLookup) {
   const quota = number('quota-backend-bytes');
   const progress = number('watch-progress-notify-interval');
   return {
@@ -284,7 +284,7 @@ function storeOf({ number, bool }: Values, gate: Gate) {
   };
 }
 
-function callsOf({ text, number, bool, list }: Values, gate: Gate) {
+function buildRequestSettings({ text, number, bool, list }: TypedFlagValues, gate: FeatureGateLookup) {
   return {
     warningApplyMs: number('warning-apply-duration'),
     warningUnaryRequestMs: number('warning-unary-request-duration'),
@@ -303,18 +303,18 @@ function callsOf({ text, number, bool, list }: Values, gate: Gate) {
   };
 }
 
-function reportsOf({ text, number, bool, list }: Values, gate: Gate) {
+function buildObservabilitySettings({ text, number, bool, list }: TypedFlagValues, gate: FeatureGateLookup) {
   return {
     enablePprof: bool('enable-pprof'),
     metricsLevel: text('metrics') === 'extensive' ? 'extensive' : 'basic',
-    logLevel: logLevelOf(text('log-level')) ?? 'info',
-    audit: auditOf(text, list),
+    logLevel: parseZapLogLevel(text('log-level')) ?? 'info',
+    audit: buildAuditConfig(text, list),
     bootstrapDefragThresholdMb: number('bootstrap-defrag-threshold-megabytes'),
     raftReadTimeoutMs: Math.max(peerTimeoutMsMin, number('raft-read-timeout')),
     raftWriteTimeoutMs: Math.max(peerTimeoutMsMin, number('raft-write-timeout')),
     downgradeCheckMs: number('downgrade-check-time'),
     priorityRequest: gate('PriorityRequest'),
-    tracing: tracingOf({ text, number, bool }),
+    tracing: buildTracingConfig({ text, number, bool }),
   } as const;
 }
 
@@ -328,11 +328,11 @@ function portOnAllInterfaces(url: string | undefined): number | undefined {
 }
 
 /** Refuses flags that ask for something unavailable, rather than ignore them. */
-function refuseUnavailable(options: Options): void {
-  for (const flag of flagTable) {
+function refuseUnavailable(options: RawServerOptions): void {
+  for (const flag of serverFlagTable) {
     if (flag.reason === undefined || flag.kind === 'ignored') continue;
-    const value = options.values.get(flag.name) as FlagValue;
-    if (flagText(value) === flagText(parseFlagValue(flag, flag.value))) continue;
+    const value = options.values.get(flag.name) as ServerFlagValue;
+    if (formatServerFlagValue(value) === formatServerFlagValue(parseFlagValue(flag, flag.value))) continue;
     throw new ConfigError('verify', `--${flag.name} is not supported by this build: ${flag.reason}`);
   }
   if (options.values.get('discovery-fallback') === 'proxy') {
@@ -340,9 +340,9 @@ function refuseUnavailable(options: Options): void {
   }
 }
 
-type DiscoveryAccess = Pick<Access, 'text' | 'number' | 'list'> & { bool(name: string): boolean };
+type DiscoveryAccess = Pick<FlagAccessors, 'text' | 'number' | 'list'> & { bool(name: string): boolean };
 
-function discoveryOf({ text, number, bool, list }: DiscoveryAccess): ServerConfig['discovery'] {
+function buildDiscoveryConfig({ text, number, bool, list }: DiscoveryAccess): ServerConfig['discovery'] {
   const endpoints = list('discovery-endpoints');
   if (endpoints.length > 0) {
     return Object.freeze({
@@ -373,7 +373,7 @@ function discoveryOf({ text, number, bool, list }: DiscoveryAccess): ServerConfi
 const samplingRateMax = 1_000_000;
 
 /** Undefined when tracing is off; its other flags are then not checked. */
-function tracingOf({ text, number, bool }: Pick<Access, 'text' | 'number' | 'bool'>): ServerConfig['tracing'] {
+function buildTracingConfig({ text, number, bool }: Pick<FlagAccessors, 'text' | 'number' | 'bool'>): ServerConfig['tracing'] {
   if (!bool('enable-distributed-tracing')) return undefined;
   const rate = number('distributed-tracing-sampling-rate');
   // The misspelling is etcd's.
@@ -390,7 +390,7 @@ function tracingOf({ text, number, bool }: Pick<Access, 'text' | 'number' | 'boo
 }
 
 /** Checks that only one way to find the initial cluster is given, and completely. */
-function checkDiscovery({ text, list }: Pick<Access, 'text' | 'list'>, cluster: string): void {
+function checkDiscovery({ text, list }: Pick<FlagAccessors, 'text' | 'list'>, cluster: string): void {
   const endpoints = list('discovery-endpoints');
   const ways = [cluster !== '', text('discovery-srv') !== '', endpoints.length > 0].filter(Boolean).length;
   if (ways > 1) {
@@ -404,7 +404,7 @@ function checkDiscovery({ text, list }: Pick<Access, 'text' | 'list'>, cluster: 
   if (endpoints.some((e) => e.trim() === '')) throw new ConfigError('verify', '--discovery-endpoints must not contain empty endpoints');
 }
 
-interface Access {
+interface FlagAccessors {
   text(name: string): string;
   number(name: string): number;
   bool(name: string): boolean;
@@ -415,7 +415,7 @@ interface Access {
 const logLevels = ['debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal'];
 
 /** Parses the name of a log level as zap does; undefined when there is no such level. */
-export function logLevelOf(name: string): string | undefined {
+export function parseZapLogLevel(name: string): string | undefined {
   const lower = name.toLowerCase();
   if (name !== lower && name !== name.toUpperCase()) return undefined;
   if (lower === '') return 'info';
@@ -424,7 +424,7 @@ export function logLevelOf(name: string): string | undefined {
 }
 
 /** Checks flags that depend on each other, in etcd's order and with its messages. */
-function verify({ text, number, bool, list }: Access, remarks: Remark[]): void {
+function verify({ text, number, bool, list }: FlagAccessors, remarks: DeferredLogMessage[]): void {
   if (list('listen-client-http-urls').length === 0) {
     remarks.push({
       level: 'warn',
@@ -437,7 +437,7 @@ function verify({ text, number, bool, list }: Access, remarks: Remark[]): void {
   };
   const quoted = (name: string): string => JSON.stringify(list(name).join(','));
   // etcd panics here; exit code and message are the same.
-  if (logLevelOf(text('log-level')) === undefined)
+  if (parseZapLogLevel(text('log-level')) === undefined)
     throw new ConfigError('panic', `panic: unrecognized level: ${JSON.stringify(text('log-level'))}`);
   if (text('logger') === 'capnslog') fail('--logger=capnslog is removed in v3.5');
   if (text('logger') !== 'zap') fail(`unknown logger option ${JSON.stringify(text('logger'))}`);
@@ -466,7 +466,7 @@ function verify({ text, number, bool, list }: Access, remarks: Remark[]): void {
   ])
     for (const url of urls) checkBindable(url);
   for (const url of list('console-public-urls'))
-    if (!isOrigin(url)) fail(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
+    if (!isHttpOrigin(url)) fail(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
   for (const url of list('initial-advertise-peer-urls'))
     if (hasNoHost(url))
       fail(`--initial-advertise-peer-urls ${quoted('initial-advertise-peer-urls')} must be "host:port" (unexpected empty host (${url}))`);
@@ -487,8 +487,8 @@ function verify({ text, number, bool, list }: Access, remarks: Remark[]): void {
   if (number('compact-hash-check-time') <= 0)
     fail(`--compact-hash-check-time must be >0 (set to ${formatDuration(number('compact-hash-check-time'))})`);
   try {
-    const lowest = tlsVersion(text('tls-min-version'));
-    const highest = tlsVersion(text('tls-max-version'));
+    const lowest = parseTlsVersion(text('tls-min-version'));
+    const highest = parseTlsVersion(text('tls-max-version'));
     if (lowest === 'TLSv1.3' && highest === 'TLSv1.2') {
       fail(`min version (${text('tls-min-version')}) is greater than max version (${text('tls-max-version')})`);
     }
@@ -500,7 +500,7 @@ function verify({ text, number, bool, list }: Access, remarks: Remark[]): void {
   }
 }
 
-function tlsConfig(prefix: '' | 'peer-', { text, bool, list }: Pick<Access, 'text' | 'list'> & { bool(name: string): boolean }): TlsConfig {
+function tlsConfig(prefix: '' | 'peer-', { text, bool, list }: Pick<FlagAccessors, 'text' | 'list'> & { bool(name: string): boolean }): TlsConfig {
   const client = prefix === '';
   return Object.freeze({
     certFile: text(`${prefix}cert-file`),
@@ -518,7 +518,7 @@ function tlsConfig(prefix: '' | 'peer-', { text, bool, list }: Pick<Access, 'tex
 }
 
 /** Checks that URLs and certificates match. */
-function checkSchemes(tls: TlsConfig, { list }: Pick<Access, 'list'>, remarks: Remark[]): void {
+function checkSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
   const files = tls.certFile !== '' || tls.keyFile !== '';
   if (files && tls.auto) remarks.push({ level: 'warn', message: 'ignoring client auto TLS since certs given', fields: {} });
   const certain = files || tls.auto;
@@ -550,7 +550,7 @@ function checkSchemes(tls: TlsConfig, { list }: Pick<Access, 'list'>, remarks: R
   }
 }
 
-function checkPeerSchemes(tls: TlsConfig, { list }: Pick<Access, 'list'>, remarks: Remark[]): void {
+function checkPeerSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
   const warn = (message: string, fields: Readonly<Record<string, unknown>>): void => void remarks.push({ level: 'warn', message, fields });
   const files = tls.certFile !== '' || tls.keyFile !== '';
   if (files && tls.auto) warn('ignoring peer auto TLS since certs given', {});
@@ -600,10 +600,10 @@ export function parseInitialCluster(text: string): ReadonlyMap<string, readonly 
     const at = part.indexOf('=');
     const name = at < 0 ? part : part.slice(0, at);
     try {
-      const urls = parseUrls(at < 0 ? '' : part.slice(at + 1));
+      const urls = parseUrlListFlag(at < 0 ? '' : part.slice(at + 1));
       cluster.set(name, [...(cluster.get(name) ?? []), ...urls].sort());
     } catch (error) {
-      if (!(error instanceof ValueError)) throw error;
+      if (!(error instanceof FlagValueError)) throw error;
       throw new ConfigError('setup', `error setting up initial cluster: ${error.message}`);
     }
   }

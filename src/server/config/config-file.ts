@@ -2,11 +2,11 @@
  * Reads the file of `--config-file`: etcd's keys, with the rules and messages of Go's JSON decoder.
  */
 import { ConfigError } from './config-error.ts';
-import { type FlagDef, fileSettings, flagTable } from './flag-table.ts';
-import { saturated } from '../../base/strconv.ts';
-import { type FlagValue, parseFlagValue, ValueError } from './flag-values.ts';
+import { type ServerFlagDef, configFileOnlySettings, serverFlagTable } from './flag-table.ts';
+import { clampToSafeInteger } from '../../base/strconv.ts';
+import { type ServerFlagValue, parseFlagValue, FlagValueError } from './flag-values.ts';
 
-export interface FileSource {
+export interface ConfigFileSource {
   /** @throws an Error whose message is the reason, such as `open x: no such file or directory` */
   readonly readFile: (path: string) => string;
   /**
@@ -16,16 +16,16 @@ export interface FileSource {
   readonly parseYaml: (text: string) => unknown;
 }
 
-export interface FileValues {
+export interface ConfigFileValues {
   /** The values by flag name; only those that the file sets. */
-  readonly values: Map<string, FlagValue>;
+  readonly values: Map<string, ServerFlagValue>;
   /** Unknown keys, dotted and as written. */
   readonly unknown: readonly string[];
 }
 
 type Mapping = Readonly<Record<string, unknown>>;
 
-const settings = [...flagTable, ...fileSettings].filter((s) => s.key !== undefined && s.kind !== 'ignored');
+const settings = [...serverFlagTable, ...configFileOnlySettings].filter((s) => s.key !== undefined && s.kind !== 'ignored');
 const unmarshalPrefix = 'error unmarshaling JSON: while decoding JSON: json:';
 
 /**
@@ -45,7 +45,7 @@ const sections = new Map([
 ]);
 
 /** @throws ConfigError */
-export function parseConfigFile(path: string, source: FileSource): FileValues {
+export function parseConfigFile(path: string, source: ConfigFileSource): ConfigFileValues {
   let text: string;
   try {
     text = source.readFile(path);
@@ -58,18 +58,18 @@ export function parseConfigFile(path: string, source: FileSource): FileValues {
   } catch (error) {
     throw new ConfigError('verify', `error converting YAML to JSON: yaml: ${error instanceof Error ? error.message : String(error)}`);
   }
-  const values = new Map<string, FlagValue>();
+  const values = new Map<string, ServerFlagValue>();
   if (root === null || root === undefined) return { values, unknown: [] };
   if (!isMapping(root)) {
     throw new ConfigError('verify', `${unmarshalPrefix} cannot unmarshal ${jsonType(root)} into Go value of type embed.configYAML`);
   }
   for (const [key, type] of sections) {
     const raw = lookup(root, key.split('.'));
-    if (raw !== undefined && raw !== null && !isMapping(raw)) throw mismatch(key, type, jsonType(raw));
+    if (raw !== undefined && raw !== null && !isMapping(raw)) throw typeMismatchError(key, type, jsonType(raw));
   }
   for (const setting of settings) {
     const raw = lookup(root, (setting.key as string).split('.'));
-    if (raw !== undefined && raw !== null) values.set(setting.name, fileValue(setting, raw));
+    if (raw !== undefined && raw !== null) values.set(setting.name, parseFileValue(setting, raw));
   }
   return { values, unknown: unknownKeys(root) };
 }
@@ -80,7 +80,7 @@ function lookup(root: Mapping, path: readonly string[]): unknown {
   let at: unknown = root;
   for (const part of path) {
     if (!isMapping(at)) return undefined;
-    at = fieldOf(at, part);
+    at = findFieldIgnoringCase(at, part);
   }
   return at;
 }
@@ -89,7 +89,7 @@ function lookup(root: Mapping, path: readonly string[]): unknown {
  * Finds a field in any case, as Go's JSON decoder does. If several differ only in case, the
  * lower-case one wins.
  */
-function fieldOf(object: Mapping, name: string): unknown {
+function findFieldIgnoringCase(object: Mapping, name: string): unknown {
   if (Object.hasOwn(object, name)) return object[name];
   const same = Object.keys(object).filter((key) => key.toLowerCase() === name);
   return same.length === 0 ? undefined : object[same.sort().at(-1) as string];
@@ -110,9 +110,9 @@ function jsonType(value: unknown): string {
 }
 
 /** Go's message names the struct with the field, and the embedded structs on the way to it. */
-function mismatch(key: string, type: string, shown: string): ConfigError {
+function typeMismatchError(key: string, type: string, shown: string): ConfigError {
   const holder = sections.get(key.slice(0, Math.max(0, key.lastIndexOf('.'))));
-  const part = key.includes('transport-security') || fileTexts.has(key) ? 'configJSON' : 'Config';
+  const part = key.includes('transport-security') || specialStringSettings.has(key) ? 'configJSON' : 'Config';
   const struct = holder?.slice(holder.indexOf('.') + 1) ?? 'configYAML';
   return new ConfigError(
     'verify',
@@ -121,7 +121,7 @@ function mismatch(key: string, type: string, shown: string): ConfigError {
 }
 
 /** Settings that are lists in a config file; all other lists are one string with commas. */
-const fileLists = new Set([
+const listSettings = new Set([
   'log-outputs',
   'cipher-suites',
   'discovery-endpoints',
@@ -131,7 +131,7 @@ const fileLists = new Set([
   'peer-cert-allowed-hostname',
 ]);
 /** Strings that etcd parses in its file reader, so that the message for a wrong type differs. */
-const fileTexts = new Set([
+const specialStringSettings = new Set([
   'listen-peer-urls',
   'listen-client-urls',
   'listen-client-http-urls',
@@ -145,8 +145,8 @@ const fileTexts = new Set([
   'console-public-urls',
 ]);
 
-function fileValue(setting: FlagDef, raw: unknown): FlagValue {
-  const wrong = (type: string, shown = jsonType(raw)): ConfigError => mismatch(setting.key as string, type, shown);
+function parseFileValue(setting: ServerFlagDef, raw: unknown): ServerFlagValue {
+  const wrong = (type: string, shown = jsonType(raw)): ConfigError => typeMismatchError(setting.key as string, type, shown);
   if (setting.name === 'grpc-additional-server-options') {
     if (!Array.isArray(raw)) throw wrong('[]grpc.ServerOption');
     if (raw.length > 0) throw wrong('grpc.ServerOption', jsonType(raw[0]));
@@ -167,10 +167,10 @@ function fileValue(setting: FlagDef, raw: unknown): FlagValue {
         setting.kind === 'int' ? 'int' : setting.kind === 'uint32' ? 'uint32' : setting.name.startsWith('snapshot-') ? 'uint64' : 'uint';
       if (typeof raw !== 'number') throw wrong(type);
       if (!Number.isInteger(raw) || (setting.kind !== 'int' && raw < 0)) throw wrong(type, `number ${raw}`);
-      return saturated(raw);
+      return clampToSafeInteger(raw);
     }
     case 'strings':
-      if (fileLists.has(setting.name)) {
+      if (listSettings.has(setting.name)) {
         if (!Array.isArray(raw)) throw wrong('[]string');
         return raw.map((item) => {
           if (typeof item !== 'string') throw wrong('string', jsonType(item));
@@ -183,7 +183,7 @@ function fileValue(setting: FlagDef, raw: unknown): FlagValue {
     // The cluster state is checked later, together with the other cluster settings.
     return setting.kind === 'enum' ? raw : parseFlagValue(setting, raw);
   } catch (error) {
-    if (!(error instanceof ValueError)) throw error;
+    if (!(error instanceof FlagValueError)) throw error;
     throw new ConfigError(
       'verify',
       setting.kind === 'urls' ? `unexpected error setting up ${setting.name}: ${error.message}` : error.message,

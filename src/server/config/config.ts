@@ -33,7 +33,7 @@ export interface ServerConfig {
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
   /** How to discover the initial cluster when it is not given. */
-  readonly discovery: SrvDiscovery | TokenDiscovery | undefined;
+  readonly discovery: SrvDiscoveryConfig | TokenDiscoveryConfig | undefined;
   /** The running cluster to join. */
   readonly join: JoinConfig | undefined;
   readonly forceNewCluster: boolean;
@@ -130,7 +130,7 @@ export interface TracingConfig {
  * Discovery by the SRV records `_etcd-server-ssl-NAME._tcp.DOMAIN` and
  * `_etcd-server-NAME._tcp.DOMAIN`.
  */
-export interface SrvDiscovery {
+export interface SrvDiscoveryConfig {
   readonly kind: 'srv';
   readonly domain: string;
   /** Empty: none. */
@@ -138,7 +138,7 @@ export interface SrvDiscovery {
 }
 
 /** Discovery by a registry in another cluster. Empty paths and names are not set. */
-export interface TokenDiscovery {
+export interface TokenDiscoveryConfig {
   readonly kind: 'token';
   readonly token: string;
   readonly endpoints: readonly string[];

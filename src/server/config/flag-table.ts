@@ -4,7 +4,7 @@
  * 3.7.1.
  */
 
-export type FlagKind =
+export type ServerFlagKind =
   | 'string'
   | 'bool'
   | 'uint'
@@ -19,10 +19,10 @@ export type FlagKind =
   /** Accepted without effect, for old command lines. */
   | 'ignored';
 
-export interface FlagDef {
+export interface ServerFlagDef {
   readonly section: string;
   readonly name: string;
-  readonly kind: FlagKind;
+  readonly kind: ServerFlagKind;
   /** The default as text, as it would be given. */
   readonly value: string;
   readonly help: string;
@@ -36,18 +36,18 @@ export interface FlagDef {
   readonly reason: string | undefined;
 }
 
-interface Extra {
+interface FlagExtras {
   readonly key?: string | undefined;
   readonly noKey?: boolean;
   readonly choices?: readonly string[];
   readonly reason?: string;
 }
 
-const rows: FlagDef[] = [];
+const rows: ServerFlagDef[] = [];
 
 function section(
   title: string,
-  add: (flag: (name: string, kind: FlagKind, value: string, help: string, extra?: Extra) => void) => void,
+  add: (flag: (name: string, kind: ServerFlagKind, value: string, help: string, extra?: FlagExtras) => void) => void,
 ): void {
   add((name, kind, value, help, extra = {}) =>
     rows.push({
@@ -179,7 +179,7 @@ section('Clustering', (flag) => {
 const client = 'client-transport-security';
 const peer = 'peer-transport-security';
 section('Security', (flag) => {
-  const tls = (name: string, kind: FlagKind, value: string, help: string, key: string): void => flag(name, kind, value, help, { key });
+  const tls = (name: string, kind: ServerFlagKind, value: string, help: string, key: string): void => flag(name, kind, value, help, { key });
   tls('cert-file', 'string', '', 'Certificate for clients.', `${client}.cert-file`);
   tls('key-file', 'string', '', 'Key of that certificate.', `${client}.key-file`);
   tls('client-cert-auth', 'bool', 'false', 'Demand a certificate of clients.', `${client}.client-cert-auth`);
@@ -335,10 +335,10 @@ section('Ignored', (flag) => {
   }
 });
 
-export const flagTable: readonly FlagDef[] = rows.filter((row) => row.section !== fileAlone);
+export const serverFlagTable: readonly ServerFlagDef[] = rows.filter((row) => row.section !== fileAlone);
 
 /** Settings of etcd's config file that have no flag. */
-export const fileSettings: readonly FlagDef[] = rows.filter((row) => row.section === fileAlone);
+export const configFileOnlySettings: readonly ServerFlagDef[] = rows.filter((row) => row.section === fileAlone);
 
 /** Feature gates with stage and default. */
 export const featureGates: readonly {
@@ -359,6 +359,6 @@ export const featureGates: readonly {
   { name: 'TxnModeWriteWithSharedBuffer', value: true, stage: 'BETA' },
 ];
 
-export function envName(flag: string): string {
+export function flagEnvVarName(flag: string): string {
   return `ETCD_${flag.toUpperCase().replaceAll('-', '_')}`;
 }

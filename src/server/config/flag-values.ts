@@ -1,26 +1,26 @@
 /** Parses and checks the text of flags, variables and config files. */
 import { splitHostPort } from '../../base/host-port.ts';
-import { parseDuration, readDuration } from '../../base/duration.ts';
-import { readBool, readInteger, readUnsigned, saturated } from '../../base/strconv.ts';
-import { featureGates, type FlagDef } from './flag-table.ts';
+import { parseDuration, parseDurationOrError } from '../../base/duration.ts';
+import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../base/strconv.ts';
+import { featureGates, type ServerFlagDef } from './flag-table.ts';
 
 /**
  * The value's type by the flag's kind. `uint`, `int`, `uint32`: number; `duration`: ms; `urls`,
  * `strings`: list; `gates`: as given; all others: text.
  */
-export type FlagValue = string | number | boolean | readonly string[] | ReadonlyMap<string, boolean>;
+export type ServerFlagValue = string | number | boolean | readonly string[] | ReadonlyMap<string, boolean>;
 
 /** An invalid value. The message is what follows `invalid value "x" for flag -name: ` in etcd. */
-export class ValueError extends Error {
+export class FlagValueError extends Error {
   readonly code = 'flag-value';
 }
 
-/** @throws ValueError */
-export function parseFlagValue(flag: FlagDef, text: string): FlagValue {
+/** @throws FlagValueError */
+export function parseFlagValue(flag: ServerFlagDef, text: string): ServerFlagValue {
   switch (flag.kind) {
     case 'bool': {
-      const value = readBool(text);
-      if (value === undefined) throw new ValueError('parse error');
+      const value = parseGoBool(text);
+      if (value === undefined) throw new FlagValueError('parse error');
       return value;
     }
     case 'uint':
@@ -31,14 +31,14 @@ export function parseFlagValue(flag: FlagDef, text: string): FlagValue {
       return parseInteger(text, -(2n ** 63n), 2n ** 63n - 1n);
     case 'duration': {
       const ms = parseDuration(text);
-      if (ms === undefined) throw new ValueError('parse error');
+      if (ms === undefined) throw new FlagValueError('parse error');
       return ms;
     }
     case 'urls':
       // An empty value means the default.
       if (text === '') return flag.value === '' ? [] : parseFlagValue(flag, flag.value);
       if (flag.name.includes('advertise')) text.split(',').forEach(checkEscapes);
-      return flag.name === 'cors' ? parseOrigins(text) : parseUrls(text);
+      return flag.name === 'cors' ? parseOrigins(text) : parseUrlListFlag(text);
     case 'strings':
       // `log-outputs` must keep the empty name, so that opening it fails with a message.
       return text === '' && flag.name !== 'log-outputs' ? [] : text.split(',');
@@ -46,7 +46,7 @@ export function parseFlagValue(flag: FlagDef, text: string): FlagValue {
       return parseGates(text);
     case 'enum':
       if (flag.choices?.includes(text) !== true) {
-        throw new ValueError(flag.name === 'v2-deprecation' ? `invalid value "${text}"` : 'invalid value');
+        throw new FlagValueError(flag.name === 'v2-deprecation' ? `invalid value "${text}"` : 'invalid value');
       }
       return text;
     case 'string':
@@ -57,27 +57,27 @@ export function parseFlagValue(flag: FlagDef, text: string): FlagValue {
 
 /** Integers that a number cannot hold exactly become the largest exact one. */
 function parseInteger(text: string, min: bigint, max: bigint): number {
-  const n = min === 0n ? readUnsigned(text) : readInteger(text);
-  if (n === undefined) throw new ValueError('parse error');
-  if (n < min || n > max) throw new ValueError('value out of range');
-  return saturated(Number(n));
+  const n = min === 0n ? parseGoUint(text) : parseGoInt(text);
+  if (n === undefined) throw new FlagValueError('parse error');
+  if (n < min || n > max) throw new FlagValueError('value out of range');
+  return clampToSafeInteger(Number(n));
 }
 
 function parseUint32(text: string): number {
-  const bad = (what: string): ValueError => new ValueError(`strconv.ParseUint: parsing ${JSON.stringify(text)}: ${what}`);
+  const bad = (what: string): FlagValueError => new FlagValueError(`strconv.ParseUint: parsing ${JSON.stringify(text)}: ${what}`);
   try {
     return parseInteger(text, 0n, 2n ** 32n - 1n);
   } catch (error) {
-    throw bad(error instanceof ValueError && error.message === 'value out of range' ? error.message : 'invalid syntax');
+    throw bad(error instanceof FlagValueError && error.message === 'value out of range' ? error.message : 'invalid syntax');
   }
 }
 
 /**
  * Parses URLs like etcd's `types.NewURLs`: known schemes, with port, without path; returns them
  * sorted.
- * @throws ValueError
+ * @throws FlagValueError
  */
-export function parseUrls(text: string): string[] {
+export function parseUrlListFlag(text: string): string[] {
   return text
     .split(',')
     .map((part) => checkUrl(part.trim()))
@@ -85,18 +85,18 @@ export function parseUrls(text: string): string[] {
 }
 
 function checkUrl(text: string): string {
-  const parse = (what: string): ValueError => new ValueError(`parse ${JSON.stringify(text)}: ${what}`);
+  const parse = (what: string): FlagValueError => new FlagValueError(`parse ${JSON.stringify(text)}: ${what}`);
   if (!/^[a-zA-Z][a-zA-Z0-9+.-]*:/.test(text) && /^[^/?#]*:/.test(text)) throw parse('first path segment in URL cannot contain colon');
   const m = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/.exec(text);
   const scheme = m?.[1]?.toLowerCase();
   if (m === null || scheme === undefined || !['http', 'https', 'unix', 'unixs'].includes(scheme)) {
-    throw new ValueError(`URL scheme must be http, https, unix, or unixs: ${text}`);
+    throw new FlagValueError(`URL scheme must be http, https, unix, or unixs: ${text}`);
   }
   if (scheme.startsWith('http')) {
     const port = /^(?:[^@]*@)?(?:\[[^\]]*\]|[^:]*)(:[^:]*)$/.exec(m[2] ?? '')?.[1];
     if (port !== undefined && !/^:\d*$/.test(port)) throw parse(`invalid port ${JSON.stringify(port)} after host`);
-    if (splitHostPort(m[2] ?? '') === undefined) throw new ValueError(`URL address does not have the form "host:port": ${text}`);
-    if ((m[3] ?? '') !== '') throw new ValueError(`URL must not contain a path: ${text}`);
+    if (splitHostPort(m[2] ?? '') === undefined) throw new FlagValueError(`URL address does not have the form "host:port": ${text}`);
+    if ((m[3] ?? '') !== '') throw new FlagValueError(`URL must not contain a path: ${text}`);
   }
   return text;
 }
@@ -104,12 +104,12 @@ function checkUrl(text: string): string {
 /**
  * Checks that etcd's clients can parse an advertised URL: in a host they accept `%` only before a
  * byte beyond ASCII, and as `%25` before a zone.
- * @throws ValueError with Go's words
+ * @throws FlagValueError with Go's words
  */
 function checkEscapes(url: string): void {
   const host = /^\s*https?:\/\/([^/?#]*)/i.exec(url)?.[1]?.replace(/%25.*/, '') ?? '';
   const bad = /%(?![89a-f][0-9a-f]).{0,2}/i.exec(host)?.[0];
-  if (bad !== undefined) throw new ValueError(`parse ${JSON.stringify(url.trim())}: invalid URL escape ${JSON.stringify(bad)}`);
+  if (bad !== undefined) throw new FlagValueError(`parse ${JSON.stringify(url.trim())}: invalid URL escape ${JSON.stringify(bad)}`);
 }
 
 function parseOrigins(text: string): string[] {
@@ -125,12 +125,12 @@ function parseGates(text: string): ReadonlyMap<string, boolean> {
   if (text === '') return gates;
   for (const part of text.split(',').map((p) => p.trim())) {
     const at = part.indexOf('=');
-    if (at < 0) throw new ValueError(`missing bool value for ${part}`);
+    if (at < 0) throw new FlagValueError(`missing bool value for ${part}`);
     const name = part.slice(0, at).trim();
-    const value = readBool(part.slice(at + 1).trim());
-    if (!featureGates.some((g) => g.name === name)) throw new ValueError(`unrecognized feature gate: ${name}`);
+    const value = parseGoBool(part.slice(at + 1).trim());
+    if (!featureGates.some((g) => g.name === name)) throw new FlagValueError(`unrecognized feature gate: ${name}`);
     if (value === undefined) {
-      throw new ValueError(
+      throw new FlagValueError(
         `invalid value of ${name}=${part.slice(at + 1)}, err: strconv.ParseBool: parsing ${JSON.stringify(part.slice(at + 1))}: invalid syntax`,
       );
     }
@@ -142,9 +142,9 @@ function parseGates(text: string): ReadonlyMap<string, boolean> {
 /**
  * Parses `auto-compaction-retention`: periods to ms (a plain whole number is hours), revisions to a
  * number.
- * @throws ValueError with Go's message
+ * @throws FlagValueError with Go's message
  */
-export function parseRetention(mode: string, text: string): number {
+export function parseCompactionRetention(mode: string, text: string): number {
   if (text === '') return 0;
   // Go does not accept numbers beyond 64 bits, neither as number nor as duration.
   const whole = /^\d{1,19}$/.test(text) && BigInt(text) < 1n << 63n ? Number(text) : undefined;
@@ -153,13 +153,13 @@ export function parseRetention(mode: string, text: string): number {
   } else if (whole !== undefined) {
     return whole * 3_600_000;
   }
-  const ms = readDuration(text);
-  if (typeof ms === 'string') throw new ValueError(ms);
+  const ms = parseDurationOrError(text);
+  if (typeof ms === 'string') throw new FlagValueError(ms);
   return mode === 'revision' ? ms * 1e6 : ms;
 }
 
 /** Formats a value as the text that gives it. */
-export function flagText(value: FlagValue): string {
+export function formatServerFlagValue(value: ServerFlagValue): string {
   if (typeof value === 'object') {
     return value instanceof Map ? [...value].map(([k, v]) => `${k}=${v}`).join(',') : (value as readonly string[]).join(',');
   }

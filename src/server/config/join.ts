@@ -4,7 +4,7 @@
  */
 import { splitHostPort } from '../../base/host-port.ts';
 import { ConfigError } from './config-error.ts';
-import type { Options } from './options.ts';
+import type { RawServerOptions } from './options.ts';
 
 export interface JoinConfig {
   /** `host:port` or a URL, each with a port. */
@@ -23,7 +23,7 @@ export interface JoinConfig {
 const clientPort = 2379;
 
 /** Undefined when `--join` is not given. @throws ConfigError */
-export function joinOf({ values, given }: Pick<Options, 'values' | 'given'>): JoinConfig | undefined {
+export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'values' | 'given'>): JoinConfig | undefined {
   const refuse = (why: string): never => {
     throw new ConfigError('verify', why);
   };
@@ -41,13 +41,13 @@ export function joinOf({ values, given }: Pick<Options, 'values' | 'given'>): Jo
   if (given.has('initial-cluster-state') && text('initial-cluster-state') === 'new')
     refuse('--join is for a cluster that exists: leave out --initial-cluster-state');
   if (user.includes(':')) refuse('--join-user is a name alone: a password belongs into --join-password-file or TSETCD_JOIN_PASSWORD');
-  return Object.freeze({ endpoints: hosts.map((host) => endpointOf(host) ?? refuse(badHost(host))), user, passwordFile });
+  return Object.freeze({ endpoints: hosts.map((host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host))), user, passwordFile });
 }
 
-const badHost = (host: string): string => `--join: ${JSON.stringify(host)} is neither HOST, HOST:PORT nor a URL of a client port`;
+const invalidHostMessage = (host: string): string => `--join: ${JSON.stringify(host)} is neither HOST, HOST:PORT nor a URL of a client port`;
 
 /** Adds the default port when there is none; undefined for an invalid endpoint. */
-function endpointOf(host: string): string | undefined {
+function normalizeJoinEndpoint(host: string): string | undefined {
   const [, scheme = '', rest = ''] = /^(https?:\/\/)?([^/?#@\s]+)\/?$/.exec(host.trim()) ?? [];
   if (rest === '') return undefined;
   if (splitHostPort(rest) !== undefined) return `${scheme}${rest}`;
@@ -56,15 +56,15 @@ function endpointOf(host: string): string | undefined {
 }
 
 /** Host and port of a given endpoint; undefined when it is invalid. */
-export function joinAddress(host: string): { readonly host: string; readonly port: number } | undefined {
-  return splitHostPort(endpointOf(host)?.replace(/^https?:\/\//, '') ?? '');
+export function parseJoinAddress(host: string): { readonly host: string; readonly port: number } | undefined {
+  return splitHostPort(normalizeJoinEndpoint(host)?.replace(/^https?:\/\//, '') ?? '');
 }
 
 /**
  * The URLs at which others reach a member that listens on the given ones: the same, but with this
  * machine's address instead of "all interfaces".
  */
-export function reachedUrls(listen: readonly string[], host: () => string | undefined): readonly string[] {
+export function deriveAdvertiseUrls(listen: readonly string[], host: () => string | undefined): readonly string[] {
   return listen.map((url) => {
     const [, scheme, all, port] = /^(https?:\/\/)(0\.0\.0\.0|\[::\])(:\d+)$/.exec(url) ?? [];
     const address = all === undefined ? undefined : host();

@@ -15,24 +15,24 @@ export function parseLogRotation(outputs: readonly string[], text: string): LogR
   try {
     value = JSON.parse(text);
   } catch {
-    throw new Error(`improperly formatted log rotation config: ${syntaxWords(text)}`);
+    throw new Error(`improperly formatted log rotation config: ${goSyntaxErrorMessage(text)}`);
   }
   if (value === null) value = {};
-  if (typeof value !== 'object' || Array.isArray(value)) throw mismatch(value, 'value', 'embed.logRotationConfig');
+  if (typeof value !== 'object' || Array.isArray(value)) throw typeMismatchError(value, 'value', 'embed.logRotationConfig');
   const fields = new Map(Object.entries(value as Record<string, unknown>).map(([k, v]) => [k.toLowerCase(), v]));
   const number = (name: string): number => {
     const v = fields.get(name) ?? 0;
-    if (typeof v !== 'number') throw mismatch(v, name, 'int');
-    if (!Number.isSafeInteger(v)) throw mismatch(v, name, 'int', `number ${v}`);
+    if (typeof v !== 'number') throw typeMismatchError(v, name, 'int');
+    if (!Number.isSafeInteger(v)) throw typeMismatchError(v, name, 'int', `number ${v}`);
     return v;
   };
   const bool = (name: string): boolean => {
     const v = fields.get(name) ?? false;
-    if (typeof v !== 'boolean') throw mismatch(v, name, 'bool');
+    if (typeof v !== 'boolean') throw typeMismatchError(v, name, 'bool');
     return v;
   };
   const filename = fields.get('filename');
-  if (filename !== undefined && filename !== null && typeof filename !== 'string') throw mismatch(filename, 'filename', 'string');
+  if (filename !== undefined && filename !== null && typeof filename !== 'string') throw typeMismatchError(filename, 'filename', 'string');
   return {
     bytesMax: (number('maxsize') || megabytesDefault) * 1024 * 1024,
     daysMax: number('maxage'),
@@ -42,14 +42,14 @@ export function parseLogRotation(outputs: readonly string[], text: string): LogR
   };
 }
 
-function mismatch(value: unknown, field: string, type: string, shown?: string): Error {
+function typeMismatchError(value: unknown, field: string, type: string, shown?: string): Error {
   const kind = Array.isArray(value) ? 'array' : typeof value === 'boolean' ? 'bool' : typeof value;
   const into = field === 'value' ? `Go value of type ${type}` : `Go struct field logRotationConfig.Logger.${field} of type ${type}`;
   return new Error(`invalid log rotation config: json: cannot unmarshal ${shown ?? kind} into ${into}`);
 }
 
 /** Go's message for the first syntax error. */
-function syntaxWords(text: string): string {
+function goSyntaxErrorMessage(text: string): string {
   const trimmed = text.trimStart();
   if (trimmed === '') return 'unexpected end of JSON input';
   const first = trimmed[0] ?? '';

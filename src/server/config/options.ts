@@ -3,38 +3,38 @@
  * both.
  */
 import { ConfigError } from './config-error.ts';
-import { type FileSource, parseConfigFile } from './config-file.ts';
-import { envName, fileSettings, flagTable } from './flag-table.ts';
-import { type FlagValue, parseFlagValue, ValueError } from './flag-values.ts';
+import { type ConfigFileSource, parseConfigFile } from './config-file.ts';
+import { flagEnvVarName, configFileOnlySettings, serverFlagTable } from './flag-table.ts';
+import { type ServerFlagValue, parseFlagValue, FlagValueError } from './flag-values.ts';
 
 /** A message to log as soon as there is a log. */
-export interface Remark {
+export interface DeferredLogMessage {
   readonly level: 'info' | 'warn';
   readonly message: string;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-export interface Options {
+export interface RawServerOptions {
   /** All values by flag name, including defaults. */
-  readonly values: ReadonlyMap<string, FlagValue>;
+  readonly values: ReadonlyMap<string, ServerFlagValue>;
   /** Names of the flags that were given explicitly. */
   readonly given: ReadonlySet<string>;
   readonly configFile: string | undefined;
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly DeferredLogMessage[];
 }
 
-export interface Sources extends FileSource {
+export interface ServerOptionSources extends ConfigFileSource {
   /** Arguments after `server`. */
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-const flagsByName = new Map(flagTable.map((f) => [f.name, f]));
+const flagsByName = new Map(serverFlagTable.map((f) => [f.name, f]));
 
 /** @throws ConfigError */
-export function readOptions(sources: Sources): Options {
+export function readServerOptions(sources: ServerOptionSources): RawServerOptions {
   const { given, rest } = parseArgv(sources.argv);
-  const remarks: Remark[] = [];
+  const remarks: DeferredLogMessage[] = [];
   if (given.get('version') === true || given.get('help') === true || given.get('h') === true) return finish(given, undefined, remarks);
   if (rest.length > 0) throw new ConfigError('verify', `${JSON.stringify(rest[0])} is not a valid flag`);
 
@@ -54,9 +54,9 @@ export function readOptions(sources: Sources): Options {
   return finish(given, undefined, remarks);
 }
 
-function finish(given: Map<string, FlagValue>, configFile: string | undefined, remarks: readonly Remark[]): Options {
-  const values = new Map<string, FlagValue>();
-  for (const flag of [...flagTable, ...fileSettings]) if (flag.kind !== 'ignored') values.set(flag.name, parseFlagValue(flag, flag.value));
+function finish(given: Map<string, ServerFlagValue>, configFile: string | undefined, remarks: readonly DeferredLogMessage[]): RawServerOptions {
+  const values = new Map<string, ServerFlagValue>();
+  for (const flag of [...serverFlagTable, ...configFileOnlySettings]) if (flag.kind !== 'ignored') values.set(flag.name, parseFlagValue(flag, flag.value));
   for (const [name, value] of given) values.set(name, value);
   return { values, given: new Set(given.keys()), configFile, remarks };
 }
@@ -65,8 +65,8 @@ function finish(given: Map<string, FlagValue>, configFile: string | undefined, r
  * Parses like Go's `flag` package: single or double dash, `-name=value` or `-name value`, booleans
  * only with `=`. The first other word ends the flags.
  */
-function parseArgv(argv: readonly string[]): { given: Map<string, FlagValue>; rest: readonly string[] } {
-  const given = new Map<string, FlagValue>();
+function parseArgv(argv: readonly string[]): { given: Map<string, ServerFlagValue>; rest: readonly string[] } {
+  const given = new Map<string, ServerFlagValue>();
   for (let i = 0; i < argv.length; i++) {
     const arg = argv[i] ?? '';
     if (arg.length < 2 || !arg.startsWith('-')) return { given, rest: argv.slice(i) };
@@ -88,7 +88,7 @@ function parseArgv(argv: readonly string[]): { given: Map<string, FlagValue>; re
     try {
       given.set(name, parseFlagValue(flag, text));
     } catch (error) {
-      if (!(error instanceof ValueError)) throw error;
+      if (!(error instanceof FlagValueError)) throw error;
       throw new ConfigError(
         'usage',
         flag.kind === 'bool'
@@ -101,12 +101,12 @@ function parseArgv(argv: readonly string[]): { given: Map<string, FlagValue>; re
 }
 
 /** `ETCD_` variables that belong to related programs, not to the server. */
-const foreignVariables = new Set(['ETCD_CONFIG_FILE', 'ETCD_UNSUPPORTED_ARCH', 'ETCD_VERIFY', 'ETCD_TEST_DIR']);
+const nonServerEnvVars = new Set(['ETCD_CONFIG_FILE', 'ETCD_UNSUPPORTED_ARCH', 'ETCD_VERIFY', 'ETCD_TEST_DIR']);
 
-function readEnvironment(env: Sources['env'], given: Map<string, FlagValue>, remarks: Remark[]): void {
+function readEnvironment(env: ServerOptionSources['env'], given: Map<string, ServerFlagValue>, remarks: DeferredLogMessage[]): void {
   const used = new Set<string>();
-  for (const flag of flagTable) {
-    const variable = envName(flag.name);
+  for (const flag of serverFlagTable) {
+    const variable = flagEnvVarName(flag.name);
     const text = env[variable];
     if (text === undefined || text === '' || flag.section === 'Meta') continue;
     used.add(variable);
@@ -121,7 +121,7 @@ function readEnvironment(env: Sources['env'], given: Map<string, FlagValue>, rem
     try {
       given.set(flag.name, parseFlagValue(flag, text));
     } catch (error) {
-      if (!(error instanceof ValueError)) throw error;
+      if (!(error instanceof FlagValueError)) throw error;
       throw new ConfigError('verify', `invalid value ${JSON.stringify(text)} for ${variable}: ${error.message}`);
     }
     remarks.push({
@@ -139,7 +139,7 @@ function readEnvironment(env: Sources['env'], given: Map<string, FlagValue>, rem
     used.add('ETCD_VERSION');
   }
   for (const [variable, text] of Object.entries(env)) {
-    if (!variable.startsWith('ETCD_') || used.has(variable) || foreignVariables.has(variable) || text === undefined || text === '')
+    if (!variable.startsWith('ETCD_') || used.has(variable) || nonServerEnvVars.has(variable) || text === undefined || text === '')
       continue;
     remarks.push({
       level: 'warn',

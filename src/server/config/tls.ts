@@ -2,9 +2,9 @@
  * TLS settings: file names, and cipher suites and versions by Go's names. Does not read the files.
  */
 
-import type { TlsSide } from '../../base/tls-side.ts';
+import type { TlsInfo } from '../../base/tls-side.ts';
 
-export interface TlsConfig extends TlsSide {
+export interface TlsConfig extends TlsInfo {
   readonly skipClientSanVerification: boolean;
   /** Whether to create certificates when none are given. */
   readonly auto: boolean;
@@ -13,7 +13,7 @@ export interface TlsConfig extends TlsSide {
 export type TlsVersion = 'TLSv1.2' | 'TLSv1.3';
 
 /** @throws Error with etcd's message */
-export function tlsVersion(text: string): TlsVersion | undefined {
+export function parseTlsVersion(text: string): TlsVersion | undefined {
   if (text === '') return undefined;
   if (text === 'TLS1.2') return 'TLSv1.2';
   if (text === 'TLS1.3') return 'TLSv1.3';
@@ -61,7 +61,7 @@ const defaultSuites = [...suites12.keys()].slice(0, 6);
  * Converts Go's names to an OpenSSL cipher list, omitting unsupported ones.
  * @throws Error with etcd's message for an unknown name
  */
-export function cipherList(names: readonly string[]): string {
+export function toOpenSslCipherList(names: readonly string[]): string {
   const chosen = [...suites13];
   for (const name of names.length === 0 ? defaultSuites : names) {
     if (suites13.includes(name)) continue;
@@ -73,7 +73,7 @@ export function cipherList(names: readonly string[]): string {
 }
 
 /** The named suites that this build does not support: RC4 and 3DES. */
-export function missingSuites(names: readonly string[]): string[] {
+export function unsupportedCipherSuites(names: readonly string[]): string[] {
   return names.filter((name) => suites12.get(name) === '');
 }
 
@@ -81,7 +81,7 @@ export function missingSuites(names: readonly string[]): string[] {
  * HTTP/2 over TLS requires one of two suites; checks that a given list has one.
  * @throws Error with Go's message
  */
-export function checkHttp2Suites(names: readonly string[]): void {
+export function checkHttp2CipherSuites(names: readonly string[]): void {
   if (names.length === 0 || names.some((n) => /^TLS_ECDHE_(RSA|ECDSA)_WITH_AES_128_GCM_SHA256$/.test(n))) return;
   throw new Error(
     'http2: TLSConfig.CipherSuites is missing an HTTP/2-required AES_128_GCM_SHA256 cipher (need at least one of TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256)',

@@ -1,11 +1,11 @@
 /** `--help`, the usage text after a bad command line, and `--version`. */
-import { release, serverVersion } from '../../base/version.ts';
-import { featureGates, flagTable } from './flag-table.ts';
+import { tsetcdVersion, etcdServerVersion } from '../../base/version.ts';
+import { featureGates, serverFlagTable } from './flag-table.ts';
 
 export const minClusterVersion = '3.0.0';
 
 /** Examples for the help and the manual page: what they do, and the command line. */
-export const serverExamples = [
+export const serverHelpExamples = [
   ['A member alone, with its data in ./default.etcd, for clients on this machine.', ''],
   [
     'A member that other machines reach, with its data in /var/lib/tsetcd.',
@@ -18,7 +18,7 @@ export const serverExamples = [
  * @param program  the name by which the user called it: `etcd` through a link of that name, else
  * `tsetcd server`
  */
-export function usageText(program: string): string {
+export function serverUsageText(program: string): string {
   const front = program === 'etcd' ? 'etcd ' : 'tsetcd ';
   return `Usage:
 
@@ -46,11 +46,11 @@ export function usageText(program: string): string {
 `;
 }
 
-export function helpText(program: string): string {
-  const examples = serverExamples.map(([about, flags]) => `  ${`${program} ${flags}`.trimEnd()}\n    ${about}\n`);
+export function serverHelpText(program: string): string {
+  const examples = serverHelpExamples.map(([about, flags]) => `  ${`${program} ${flags}`.trimEnd()}\n    ${about}\n`);
   const lines: string[] = [];
   let section = '';
-  for (const flag of flagTable) {
+  for (const flag of serverFlagTable) {
     if (flag.section === 'Meta' || flag.kind === 'ignored') continue;
     if (flag.section !== section) {
       section = flag.section;
@@ -60,13 +60,13 @@ export function helpText(program: string): string {
     lines.push(`  --${flag.name} '${shown}'`, `    ${flag.help}${flag.reason === undefined ? '' : ' (refused when set)'}`);
     if (flag.kind === 'gates') for (const g of featureGates) lines.push(`    ${g.name}=true|false (${g.stage} - default=${g.value})`);
   }
-  return `Examples:\n\n${examples.join('\n')}\n${usageText(program)}${lines.join('\n')}\n`;
+  return `Examples:\n\n${examples.join('\n')}\n${serverUsageText(program)}${lines.join('\n')}\n`;
 }
 
-export function versionText(platform: { readonly runtime: string; readonly os: string; readonly arch: string }): string {
+export function serverVersionText(platform: { readonly runtime: string; readonly os: string; readonly arch: string }): string {
   return [
-    `etcd Version: ${serverVersion}`,
-    `Git SHA: tsetcd ${release}`,
+    `etcd Version: ${etcdServerVersion}`,
+    `Git SHA: tsetcd ${tsetcdVersion}`,
     `Go Version: ${platform.runtime}`,
     `Go OS/Arch: ${platform.os}/${platform.arch}`,
     '',

@@ -10,8 +10,8 @@ import { type Document, isScalar, parseAllDocuments, type Tags, visit } from 'ya
  *
  * @throws an Error with reason and position
  */
-export function parseYamlText(text: string): unknown {
-  const [document] = parseAllDocuments(text, { version: '1.1', uniqueKeys: false, customTags: asGoReads });
+export function parseConfigYaml(text: string): unknown {
+  const [document] = parseAllDocuments(text, { version: '1.1', uniqueKeys: false, customTags: goCompatibleTags });
   if (document === undefined) return null;
   const bad = document.errors[0];
   if (bad !== undefined) throw new Error(bad.message.split('\n')[0] ?? 'bad document');
@@ -38,7 +38,7 @@ function checkNames(document: Document, text: string): void {
  * Go's parser keeps dates and times of day (`1:20`, which YAML 1.1 reads as 80) as text, and
  * accepts `0o600` from YAML 1.2.
  */
-function asGoReads(tags: Tags): Tags {
+function goCompatibleTags(tags: Tags): Tags {
   const texts = tags.filter(
     (tag) => typeof tag === 'string' || !(tag.tag.endsWith(':timestamp') || ('format' in tag && tag.format === 'TIME')),
   );

@@ -4,7 +4,7 @@
  */
 import type { Entry, HardState, Snapshot } from '../../raft/types.ts';
 
-export interface DurableLog {
+export interface DurableRaftLog {
   /**
    * Appends entries (contiguous; an overlap replaces the tail) and then the hard state, as one
    * batch. `done` runs when the batch is durable, or with `sync` false when it is written, always
@@ -21,7 +21,7 @@ export interface DurableLog {
    * Reads committed entries from the disk. The first one has the index `from`, or 1 if that is 0.
    * Undefined when there is no such log.
    */
-  history?(from: number): LogHistory;
+  history?(from: number): WalEntryReader;
   /** Free space for segments, in bytes. */
   freeBytes?(): number;
   /** Removes segments that contain only entries up to `index`. */
@@ -34,7 +34,7 @@ export interface DurableLog {
 }
 
 /** The log on the disk, read from an index on. */
-export interface LogHistory {
+export interface WalEntryReader {
   /**
    * The next entries; undefined when there are no further ones, or none that continue from the
    * last. @throws Error when they cannot be read
@@ -43,7 +43,7 @@ export interface LogHistory {
   close(): void;
 }
 
-export interface SnapshotFiles {
+export interface RaftSnapshotFiles {
   /**
    * Writes the file of a raft snapshot: temporary name, sync, rename, sync of the directory. Then
    * runs `done`.

@@ -2,16 +2,16 @@
  * Proposals that a member makes on its own: it publishes its name and URLs, sets the cluster
  * version, revokes expired leases and records checkpoints of leases.
  */
-import { compareVersions, isMinorBefore, minorText } from '../../base/version.ts';
+import { compareVersions, isPreviousMinorVersion, majorMinorVersion } from '../../base/version.ts';
 import { errors } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { failpoint } from '../../base/failpoint.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { utf8, utf8Text } from '../../base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { PartOptions } from './part-options.ts';
-import { onComplete, type Proposals } from './proposals.ts';
+import type { MemberComponentOptions } from './part-options.ts';
+import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
 
 /**
@@ -32,10 +32,10 @@ const versionMonitorMs = 4000;
  */
 const publishRetryMs = 100;
 
-export interface DutiesOptions extends Omit<PartOptions, 'wake'> {
+export interface MemberBackgroundTasksOptions extends Omit<MemberComponentOptions, 'wake'> {
   readonly serverVersion: string;
   readonly lessor: Lessor;
-  readonly proposals: Proposals;
+  readonly proposals: ProposalTracker;
   readonly reads: ReadIndex;
   /** Writes a raft snapshot as soon as possible. */
   readonly snapshotNow: () => void;
@@ -43,8 +43,8 @@ export interface DutiesOptions extends Omit<PartOptions, 'wake'> {
   readonly rootInfo: () => AuthInfo | undefined;
 }
 
-export class Duties {
-  readonly #options: DutiesOptions;
+export class MemberBackgroundTasks {
+  readonly #options: MemberBackgroundTasksOptions;
   readonly #timers: Timer[] = [];
   #revoking: bigint[] = [];
   #revokesInFlight = 0;
@@ -57,7 +57,7 @@ export class Duties {
   /** Called when this member, as the leader, has revoked an expired lease. */
   onExpired: ((lease: bigint, revision: number) => void) | undefined;
 
-  constructor(options: DutiesOptions) {
+  constructor(options: MemberBackgroundTasksOptions) {
     this.#options = options;
   }
 
@@ -88,7 +88,7 @@ export class Duties {
         clusterMemberAttrSet: { memberID: memberId, memberAttributes: { name: config.name, clientUrls: [...config.advertiseClientUrls] } },
       },
       undefined,
-      onComplete((error, result) => {
+      completionFromCallback((error, result) => {
         if (this.#stopped || this.#publication !== publication) return;
         const failed = error ?? result?.error;
         const attributes = `{Name:${config.name} ClientURLs:[${config.advertiseClientUrls.join(' ')}]}`;
@@ -152,18 +152,18 @@ export class Duties {
       // raised later.
       const wanted = current === undefined ? (lowest ?? '3.0.0') : lowest === undefined ? undefined : this.#nextVersion(current, lowest);
       if (wanted === undefined) return;
-      if (current === undefined) log.info('setting up initial cluster version using v3 API', { 'cluster-version': minorText(wanted) });
-      else log.info('updating cluster version using v3 API', { from: minorText(current), to: minorText(wanted) });
+      if (current === undefined) log.info('setting up initial cluster version using v3 API', { 'cluster-version': majorMinorVersion(wanted) });
+      else log.info('updating cluster version using v3 API', { from: majorMinorVersion(current), to: majorMinorVersion(wanted) });
       this.#settingVersion = true;
       proposals.propose(
         { clusterVersionSet: { ver: wanted } },
         undefined,
-        onComplete((error, result) => {
+        completionFromCallback((error, result) => {
           this.#settingVersion = false;
           const failed = error ?? result?.error;
           if (this.#stopped) return;
           if (failed !== undefined) log.warn('failed to update cluster version', { error: failed.message });
-          else log.info('cluster version is updated', { 'cluster-version': minorText(wanted) });
+          else log.info('cluster version is updated', { 'cluster-version': majorMinorVersion(wanted) });
           this.updateStorageVersion();
         }),
       );
@@ -176,7 +176,7 @@ export class Duties {
     if (!downgrade.enabled) return compareVersions(lowest, current) > 0 ? lowest : undefined;
     const target = withoutPatch(downgrade.targetVersion);
     if (compareVersions(target, current) === 0) return undefined;
-    if (isMinorBefore(target, current) && isMinorBefore(target, lowest)) return target;
+    if (isPreviousMinorVersion(target, current) && isPreviousMinorVersion(target, lowest)) return target;
     this.#options.log.error('Cannot downgrade from cluster-version to downgrade-target', {
       'downgrade-target': downgrade.targetVersion,
       'cluster-version': current,
@@ -194,7 +194,7 @@ export class Duties {
     const backend = this.#options.backend();
     const wanted = cluster.version;
     if (wanted === undefined || compareVersions(wanted, '3.6.0') < 0 || this.#stopped) return;
-    const key = utf8('storageVersion');
+    const key = utf8Bytes('storageVersion');
     const stored = backend.get('meta', key);
     if (stored !== undefined && utf8Text(stored) === wanted) return;
     log.info('cluster version differs from storage version.', {
@@ -202,7 +202,7 @@ export class Duties {
       // A store without a schema version has the schema of 3.5.
       'storage-version': stored === undefined ? '3.5.0' : utf8Text(stored),
     });
-    backend.put('meta', key, utf8(wanted));
+    backend.put('meta', key, utf8Bytes(wanted));
     log.info('updated storage version', { 'new-storage-version': wanted });
     if (cluster.downgrade.enabled) {
       log.info('The server is ready to downgrade', {
@@ -247,7 +247,7 @@ export class Duties {
       proposals.propose(
         { leaseRevoke: { ID: id } },
         this.#options.rootInfo(),
-        onComplete((error, result) => {
+        completionFromCallback((error, result) => {
           this.#revokesInFlight--;
           const failed = error ?? result?.error;
           if (failed === undefined) {
@@ -275,7 +275,7 @@ export class Duties {
     proposals.propose(
       { leaseCheckpoint: { checkpoints } },
       undefined,
-      onComplete(() => {}),
+      completionFromCallback(() => {}),
       raft.term,
     );
   }
@@ -283,5 +283,5 @@ export class Duties {
 
 /** `3.7.1` → `3.7.0`: a cluster version has no patch number. */
 function withoutPatch(version: string): string {
-  return `${minorText(version)}.0`;
+  return `${majorMinorVersion(version)}.0`;
 }

@@ -2,7 +2,7 @@
  * Applies one committed entry, logs it if it was slow or failed, and answers the request that
  * proposed it.
  */
-import { compareVersions, minorText } from '../../base/version.ts';
+import { compareVersions, majorMinorVersion } from '../../base/version.ts';
 import {
   AlarmRequest_AlarmAction,
   AlarmType,
@@ -16,19 +16,19 @@ import { formatDuration } from '../../base/duration.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { Applier } from '../apply/applier.ts';
-import { isFormerRequest, passFormerRequest } from '../apply/former-request.ts';
-import type { ApplyResult, Completion } from '../../api/proposal.ts';
-import { requestText } from '../txn/request-text.ts';
-import type { PartOptions } from './part-options.ts';
-import { onComplete, requestField, type Proposals, type PendingProposal } from './proposals.ts';
-import type { RaftSpans } from './raft-spans.ts';
+import { isV2Request, skipInternalV2Request } from '../apply/former-request.ts';
+import type { ApplyResult, ProposalCallback } from '../../api/proposal.ts';
+import { formatRequestForLog } from '../txn/request-text.ts';
+import type { MemberComponentOptions } from './part-options.ts';
+import { completionFromCallback, raftRequestFieldNumber, type ProposalTracker, type PendingProposal } from './proposals.ts';
+import type { RaftTraceSpans } from './raft-spans.ts';
 
-export interface EntryApplierOptions extends Pick<PartOptions, 'clock' | 'cluster' | 'config' | 'log' | 'memberId'> {
+export interface EntryApplierOptions extends Pick<MemberComponentOptions, 'clock' | 'cluster' | 'config' | 'log' | 'memberId'> {
   readonly clusterId: bigint;
   readonly alarms: AlarmStore;
   readonly applier: Applier;
-  readonly proposals: Proposals;
-  readonly spans: RaftSpans;
+  readonly proposals: ProposalTracker;
+  readonly spans: RaftTraceSpans;
   /** Reports each applied request, and how long applying it took. */
   readonly onApplied?: ((request: InternalRaftRequest, result: ApplyResult, ms: number) => void) | undefined;
   /** Reports how long the entries that were applied in sequence took together. */
@@ -41,7 +41,7 @@ export class EntryApplier {
    * The caller that waits for the entry just applied. It is answered after the consistent index was
    * set.
    */
-  #completion: Completion | undefined;
+  #completion: ProposalCallback | undefined;
   #result: ApplyResult | undefined;
   readonly #putFrame = emptyFrame();
   readonly #txnFrame = emptyFrame();
@@ -83,7 +83,7 @@ export class EntryApplier {
    *
    * @returns false when the entry needs longer than `untilMs`: pass the same entry again in a later
    * turn, before any other
-   * @throws AwaitedRowError when the entry waits for a row from another member. It has had no
+   * @throws RowRepairPendingError when the entry waits for a row from another member. It has had no
    * effect, so pass it again as well
    */
   apply(entry: Entry, untilMs: number): boolean {
@@ -114,8 +114,8 @@ export class EntryApplier {
       proposal.data = undefined;
       proposal.message = undefined;
     } else {
-      if (isFormerRequest(entry.Data)) {
-        passFormerRequest(entry.Data);
+      if (isV2Request(entry.Data)) {
+        skipInternalV2Request(entry.Data);
         return true;
       }
       request = InternalRaftRequest.decode(entry.Data);
@@ -136,7 +136,7 @@ export class EntryApplier {
       this.#paused = { request, beganMs: this.#sliceMs, begun: true };
       return false;
     }
-    if (cluster.version !== undefined && cluster.version !== versionBefore) this.#tellVersion(cluster.version, versionBefore);
+    if (cluster.version !== undefined && cluster.version !== versionBefore) this.#logVersionChange(cluster.version, versionBefore);
     this.#applied(entry, request, result);
     return true;
   }
@@ -150,8 +150,8 @@ export class EntryApplier {
     this.beganMs = this.#sliceMs;
     this.#sliceMs = now;
     this.#options.onApplied?.(request, result, ms);
-    if (ms > this.#options.config.warningApplyMs) this.#slowApply(entry, result, ms);
-    if (result.error !== undefined && result.error !== errors.compacted) this.#failedApply(entry, result.error, ms);
+    if (ms > this.#options.config.warningApplyMs) this.#logSlowApply(entry, result, ms);
+    if (result.error !== undefined && result.error !== errors.compacted) this.#logFailedApply(entry, result.error, ms);
     if (result.error === errors.noSpace && !this.#options.alarms.isRaised(AlarmType.NOSPACE)) this.#raiseNoSpace();
   }
 
@@ -162,13 +162,13 @@ export class EntryApplier {
   #proposedRequest({ field, message }: PendingProposal, data: Uint8Array): InternalRaftRequest {
     if (message !== undefined)
       switch (field) {
-        case requestField.put:
+        case raftRequestFieldNumber.put:
           this.#putFrame.put = message as PutRequest;
           return this.#putFrame;
-        case requestField.txn:
+        case raftRequestFieldNumber.txn:
           this.#txnFrame.txn = message as TxnRequest;
           return this.#txnFrame;
-        case requestField.deleteRange:
+        case raftRequestFieldNumber.deleteRange:
           this.#deleteFrame.deleteRange = message as DeleteRangeRequest;
           return this.#deleteFrame;
       }
@@ -176,16 +176,16 @@ export class EntryApplier {
   }
 
   /** Call this when a slice begins, so that the duration of its first entry counts from here. */
-  sliceBegins(nowMs: number): void {
+  beginApplySlice(nowMs: number): void {
     this.#sliceMs = nowMs;
     this.#sliceBeganMs = nowMs;
   }
 
-  sliceEnds(): void {
+  endApplySlice(): void {
     this.#options.onSlice?.(this.#sliceMs - this.#sliceBeganMs);
   }
 
-  #slowApply(entry: Entry, result: ApplyResult, ms: number): void {
+  #logSlowApply(entry: Entry, result: ApplyResult, ms: number): void {
     this.slow++;
     // Decode the entry again: the applied request may be the shared frame, which has no id.
     const request = InternalRaftRequest.decode(entry.Data);
@@ -197,33 +197,33 @@ export class EntryApplier {
       took: formatDuration(ms),
       'expected-duration': formatDuration(this.#options.config.warningApplyMs),
       prefix: '',
-      request: requestText(request),
+      request: formatRequestForLog(request),
       response: failed ? '' : `size:${bytes}`,
       ...(result.error === undefined ? {} : { error: result.error.message }),
     });
   }
 
-  #failedApply(entry: Entry, error: Status, ms: number): void {
+  #logFailedApply(entry: Entry, error: Status, ms: number): void {
     this.#options.log.warn('failed to apply request', {
       took: formatDuration(ms),
-      request: requestText(InternalRaftRequest.decode(entry.Data)),
+      request: formatRequestForLog(InternalRaftRequest.decode(entry.Data)),
       response: '',
       error: error.message,
     });
   }
 
-  #tellVersion(version: string, before: string | undefined): void {
+  #logVersionChange(version: string, before: string | undefined): void {
     const ids = { 'cluster-id': this.#options.clusterId, 'local-member-id': this.#options.memberId };
-    if (before === undefined) this.#options.log.info('set initial cluster version', { ...ids, 'cluster-version': minorText(version) });
+    if (before === undefined) this.#options.log.info('set initial cluster version', { ...ids, 'cluster-version': majorMinorVersion(version) });
     else {
-      this.#options.log.info('updated cluster version', { ...ids, from: minorText(before), to: minorText(version) });
+      this.#options.log.info('updated cluster version', { ...ids, from: majorMinorVersion(before), to: majorMinorVersion(version) });
       if (compareVersions(version, before) < 0)
         this.#options.log.info('Cluster version downgrade detected, forcing snapshot', {
           'prev-cluster-version': before,
           'new-cluster-version': version,
         });
     }
-    this.#options.log.info('enabled capabilities for version', { 'cluster-version': minorText(version) });
+    this.#options.log.info('enabled capabilities for version', { 'cluster-version': majorMinorVersion(version) });
   }
 
   /**
@@ -238,7 +238,7 @@ export class EntryApplier {
     this.#options.proposals.propose(
       { alarm: { memberID: this.#options.memberId, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE } },
       undefined,
-      onComplete(() => {}),
+      completionFromCallback(() => {}),
     );
   }
 }

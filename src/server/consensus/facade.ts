@@ -9,11 +9,11 @@ import type { Random } from '../../base/random.ts';
 import type { RaftStatus } from '../../raft/machine.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
-import type { AuthInfo, Completion, RaftRequest } from '../../api/proposal.ts';
+import type { AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { Cluster, ClusterMember } from '../membership/cluster.ts';
+import type { ClusterMembership, ClusterMember } from '../membership/cluster.ts';
 import type { MvccStore } from '../mvcc/types.ts';
 import type { Backend } from '../../store/backend.ts';
 
@@ -30,7 +30,7 @@ export interface MemberFacade {
   readonly lessor: Lessor;
   readonly auth: AuthStore;
   readonly alarms: AlarmStore;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
 
   readonly raftTerm: number;
   readonly committedIndex: number;
@@ -51,13 +51,13 @@ export interface MemberFacade {
    * error: too many requests, request is too large, request timed out (with its two "possibly due
    * to" forms), server stopped, leader changed.
    */
-  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: Completion): void;
+  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback): void;
   /**
    * Proposes a put, delete or transaction in the bytes that the client sent. `field` is its field
    * number in InternalRaftRequest. `message` is the same request if the caller has decoded it
    * already; it must not be changed afterwards.
    */
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: Completion, message?: unknown): void;
+  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback, message?: unknown): void;
   /**
    * Runs `done` as soon as a read sees every write that was acknowledged before this call. Many
    * callers share one round of messages.
@@ -67,10 +67,10 @@ export interface MemberFacade {
   readonly readAgreedMs: number;
 
   /** Configuration changes. `done` receives the members after the change. */
-  addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberDone): void;
-  removeMember(id: MemberId, done: MemberDone): void;
-  updateMember(id: MemberId, peerUrls: readonly string[], done: MemberDone): void;
-  promoteMember(id: MemberId, done: MemberDone): void;
+  addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void;
+  removeMember(id: MemberId, done: MemberChangeCallback): void;
+  updateMember(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void;
+  promoteMember(id: MemberId, done: MemberChangeCallback): void;
   moveLeader(to: MemberId, done: (error: Status | undefined) => void): void;
 
   /** Renews a lease on the leader, which may be another member. `ttl` is in seconds. */
@@ -91,7 +91,7 @@ export interface MemberFacade {
   readonly stopped: boolean;
 }
 
-export type MemberDone = (
+export type MemberChangeCallback = (
   error: Status | undefined,
   result: { readonly member: ClusterMember | undefined; readonly members: readonly ClusterMember[] } | undefined,
 ) => void;

@@ -2,22 +2,22 @@
 import type { Timer } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { LogFields } from '../../base/log.ts';
-import { noMember } from '../../raft/types.ts';
-import type { PartOptions } from './part-options.ts';
+import { noMemberId } from '../../raft/types.ts';
+import type { MemberComponentOptions } from './part-options.ts';
 
-export interface FirstElectionOptions extends Omit<PartOptions, 'backend' | 'timeoutMs'> {
+export interface InitialCampaignOptions extends Omit<MemberComponentOptions, 'backend' | 'timeoutMs'> {
   /** Whether this member is the only voter in raft's configuration. */
   readonly soleVoter: () => boolean;
 }
 
-export class FirstElection {
-  readonly #options: FirstElectionOptions;
+export class InitialCampaign {
+  readonly #options: InitialCampaignOptions;
   /** Whether the member will campaign as soon as the configuration has no other voter. */
   #waits = false;
   #poll: Timer | undefined;
   #stopped = false;
 
-  constructor(options: FirstElectionOptions) {
+  constructor(options: InitialCampaignOptions) {
     this.#options = options;
   }
 
@@ -86,7 +86,7 @@ export class FirstElection {
    */
   #campaign(): void {
     this.#waits = !this.#options.soleVoter();
-    if (this.#waits || this.#stopped || this.#options.leadership.lead !== noMember) return;
+    if (this.#waits || this.#stopped || this.#options.leadership.lead !== noMemberId) return;
     this.#options.raft.campaign();
     this.#options.wake();
   }

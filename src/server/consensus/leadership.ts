@@ -1,9 +1,9 @@
 /** Keeps track of the leader, and notifies callers that wait for one. */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { Roster } from '../../base/roster.ts';
+import { HandleList } from '../../base/roster.ts';
 import type { SoftState } from '../../raft/machine.ts';
 import { StateType } from '../../raft/machine.ts';
-import { type MemberId, noMember } from '../../raft/types.ts';
+import { type MemberId, noMemberId } from '../../raft/types.ts';
 
 /**
  * Streams that require a leader end after this many checks without one; there is one check per
@@ -14,12 +14,12 @@ const hourMs = 3_600_000;
 /** Number of leader changes whose time is kept. */
 const changesKept = 100;
 
-export class Leadership {
+export class LeaderTracker {
   readonly #clock: Clock;
   readonly #electionMs: number;
-  readonly #lost = new Roster<() => void>();
+  readonly #lost = new HandleList<() => void>();
   readonly #waiting = new Set<() => void>();
-  #lead: MemberId = noMember;
+  #lead: MemberId = noMemberId;
   #isLeader = false;
   #electedMs = -Infinity;
   #leaderless = 0;
@@ -56,7 +56,7 @@ export class Leadership {
 
   /** @returns whether the leader is a different one than before */
   update(state: SoftState): boolean {
-    const newLeader = state.lead !== noMember && state.lead !== this.#lead;
+    const newLeader = state.lead !== noMemberId && state.lead !== this.#lead;
     this.#lead = state.lead;
     const isLeader = state.state === StateType.Leader;
     if (isLeader && !this.#isLeader) this.#electedMs = this.#clock.mono();
@@ -81,9 +81,9 @@ export class Leadership {
     return () => this.#lost.delete(number);
   }
 
-  /** Runs `done` as soon as a leader is known, or with `noMember` after `ms`. */
+  /** Runs `done` as soon as a leader is known, or with `noMemberId` after `ms`. */
   wait(ms: number, done: (lead: MemberId) => void): void {
-    if (this.#lead !== noMember) {
+    if (this.#lead !== noMemberId) {
       done(this.#lead);
       return;
     }
@@ -97,7 +97,7 @@ export class Leadership {
   }
 
   #check(): void {
-    if (this.#lead !== noMember) {
+    if (this.#lead !== noMemberId) {
       this.#leaderless = 0;
       return;
     }

@@ -4,14 +4,14 @@
  */
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
-import { failpointThen } from '../../base/failpoint.ts';
-import { Turns, type Work } from '../../base/turns.ts';
-import { type MemberId, noMember } from '../../raft/types.ts';
+import { failpointWithCallback } from '../../base/failpoint.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import { keysPerStep } from '../txn/steps.ts';
 import type { LeaseInfo } from './facade.ts';
-import type { PartOptions } from './part-options.ts';
-import { onComplete, type Proposals } from './proposals.ts';
+import type { MemberComponentOptions } from './part-options.ts';
+import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { ReadyLoop } from './ready-loop.ts';
 
@@ -25,29 +25,29 @@ const trustedTicks = 3;
 /** Longest wait of a lease request for the applied index. */
 const appliedWaitMs = 1000;
 
-export interface LeaseRequestsOptions extends Omit<PartOptions, 'cluster' | 'log' | 'wake'> {
+export interface LeaseRequestRouterOptions extends Omit<MemberComponentOptions, 'cluster' | 'log' | 'wake'> {
   readonly lessor: Lessor;
-  readonly proposals: Proposals;
+  readonly proposals: ProposalTracker;
   readonly reads: ReadIndex;
   readonly loop: () => ReadyLoop;
 }
 
-export class LeaseRequests {
-  readonly #options: LeaseRequestsOptions;
+export class LeaseRequestRouter {
+  readonly #options: LeaseRequestRouterOptions;
   /**
    * True when the process did not run for an election timeout or longer, and no quorum has
    * confirmed its leadership since (F-15).
    */
-  #doubtful = false;
+  #isLeadershipUncertain = false;
   readonly #waitingApplied = new Set<{ readonly index: number; readonly done: () => void }>();
-  readonly #turns: Turns;
+  readonly #turns: CooperativeScheduler;
   #stopped = false;
   /** Number of renewals since the start. */
   renewals = 0;
 
-  constructor(options: LeaseRequestsOptions) {
+  constructor(options: LeaseRequestRouterOptions) {
     this.#options = options;
-    this.#turns = new Turns(options.clock);
+    this.#turns = new CooperativeScheduler(options.clock);
   }
 
   /**
@@ -55,7 +55,7 @@ export class LeaseRequests {
    * first.
    */
   doubt(): void {
-    this.#doubtful = true;
+    this.#isLeadershipUncertain = true;
   }
 
   /** Continues the requests that waited for an entry up to `index`. */
@@ -71,14 +71,14 @@ export class LeaseRequests {
 
   /** See `MemberFacade.renewLease`. */
   renew(id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
-    this.#askLeader<number>(
-      (answer) => this.#renewHere(id, answer),
+    this.#runOnLeader<number>(
+      (answer) => this.#renewLocally(id, answer),
       (lead, answer) => this.#options.transport.renewLease(lead, id, (error, ttl) => answer(error, ttl)),
       (error, ttl) => done(error, ttl ?? 0),
     );
   }
 
-  #renewHere(id: bigint, answer: (error: Status | undefined, ttl?: number) => void): void {
+  #renewLocally(id: bigint, answer: (error: Status | undefined, ttl?: number) => void): void {
     this.#whenLeading((error) => {
       if (error !== undefined) {
         answer(error);
@@ -88,11 +88,11 @@ export class LeaseRequests {
       if (lessor.isEnded(id)) {
         // The lease is being revoked, so wait. If this member loses its leadership first, the
         // revoke may be lost, and the next leader decides again.
-        lessor.whenSettled(id, () => this.renew(id, (failed, ttl) => answer(failed, ttl)));
+        lessor.whenRevokedOrDemoted(id, () => this.renew(id, (failed, ttl) => answer(failed, ttl)));
         return;
       }
       if (lessor.lookup(id) === undefined) answer(errors.leaseNotFound);
-      else failpointThen('beforeCheckpointInLeaseRenew', () => this.#renewFound(id, answer));
+      else failpointWithCallback('beforeCheckpointInLeaseRenew', () => this.#renewFound(id, answer));
     });
   }
 
@@ -108,7 +108,7 @@ export class LeaseRequests {
     this.#options.proposals.propose(
       { leaseCheckpoint: { checkpoints: [{ ID: id, remainingTTL: 0 }] } },
       undefined,
-      onComplete((failed, result) => {
+      completionFromCallback((failed, result) => {
         const bad = failed ?? result?.error;
         if (bad !== undefined) answer(bad);
         else this.#renewNow(id, answer);
@@ -128,18 +128,18 @@ export class LeaseRequests {
 
   /** See `MemberFacade.leaseTimeToLive`. */
   timeToLive(id: bigint, withKeys: boolean, done: (error: Status | undefined, info: LeaseInfo | undefined) => void): void {
-    this.#askLeader<LeaseInfo>(
+    this.#runOnLeader<LeaseInfo>(
       (answer) =>
         this.#whenLeading((error) => {
           if (error !== undefined) answer(error);
-          else failpointThen('beforeLookupWhenLeaseTimeToLive', () => this.#answerInfo(id, withKeys, answer));
+          else failpointWithCallback('beforeLookupWhenLeaseTimeToLive', () => this.#respondTimeToLive(id, withKeys, answer));
         }),
       (lead, answer) => this.#options.transport.leaseTimeToLive(lead, id, withKeys, answer),
       done,
     );
   }
 
-  #answerInfo(id: bigint, withKeys: boolean, answer: (error: Status | undefined, info?: LeaseInfo) => void): void {
+  #respondTimeToLive(id: bigint, withKeys: boolean, answer: (error: Status | undefined, info?: LeaseInfo) => void): void {
     const { lessor } = this.#options;
     const lease = lessor.lookup(id);
     if (lease === undefined) return answer(undefined, { ttl: -1, grantedTtl: 0, keys: [] });
@@ -149,7 +149,7 @@ export class LeaseRequests {
   }
 
   /** A lease may have hundreds of thousands of keys, so they are listed over several turns. */
-  *#keys(id: bigint, done: (keys: readonly Uint8Array[]) => void, stopped: () => void): Work {
+  *#keys(id: bigint, done: (keys: readonly Uint8Array[]) => void, stopped: () => void): CooperativeTask {
     const keys: Uint8Array[] = [];
     for (let from: Uint8Array = emptyBytes; ; yield) {
       // The store is already closed.
@@ -183,9 +183,9 @@ export class LeaseRequests {
     };
     // Without ticks, this member does not notice that the others have elected another leader.
     const ticking = this.#options.clock.mono() - this.#options.loop().lastTickMs < trustedTicks * this.#options.config.heartbeatMs;
-    if (ticking && !this.#doubtful) return proceed(undefined);
+    if (ticking && !this.#isLeadershipUncertain) return proceed(undefined);
     this.#options.reads.read((error) => {
-      if (error === undefined) this.#doubtful = false;
+      if (error === undefined) this.#isLeadershipUncertain = false;
       proceed(error);
     });
   }
@@ -194,7 +194,7 @@ export class LeaseRequests {
    * Answers here when this member leads, otherwise asks the leader, repeatedly until the request's
    * timeout.
    */
-  #askLeader<T>(
+  #runOnLeader<T>(
     here: (answer: (error: Status | undefined, value?: T) => void) => void,
     there: (lead: MemberId, answer: (error: Status | undefined, value: T | undefined) => void) => void,
     done: (error: Status | undefined, value: T | undefined) => void,
@@ -212,7 +212,7 @@ export class LeaseRequests {
         return;
       }
       this.#options.leadership.wait(Math.min(left, this.#options.config.electionMs), (lead) => {
-        if (lead === noMember) return done(this.#stopped ? errors.stopped : errors.noLeader, undefined);
+        if (lead === noMemberId) return done(this.#stopped ? errors.stopped : errors.noLeader, undefined);
         if (lead === this.#options.memberId) {
           this.#options.clock.defer(attempt);
           return;

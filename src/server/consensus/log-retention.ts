@@ -10,7 +10,7 @@ import type { MemberId } from '../../raft/types.ts';
 /** How long a claim outlasts a successful transfer, so that the member still finds the entries after it. */
 const claimMsAfterTransfer = 30_000;
 
-interface Claim {
+interface RetentionClaim {
   /** The member needs the entries after this index. */
   after: number;
   /** Total bytes of applied entries when the claim was made. */
@@ -23,8 +23,8 @@ interface Claim {
   untilMs: number;
 }
 
-export class LogRetention {
-  readonly #claims = new Map<MemberId, Claim>();
+export class CatchUpLogRetention {
+  readonly #claims = new Map<MemberId, RetentionClaim>();
 
   /**
    * Registers a transfer to a member whose log ends at `after`. Entries from the write-ahead log
@@ -38,7 +38,7 @@ export class LogRetention {
   }
 
   /** The current transfer carries the store at `index`, so the member needs no earlier entries. */
-  sendsStore(to: MemberId, { index, appliedBytes }: { index: number; appliedBytes: number }): void {
+  recordStoreTransfer(to: MemberId, { index, appliedBytes }: { index: number; appliedBytes: number }): void {
     const claim = this.#claims.get(to);
     if (claim !== undefined) Object.assign(claim, { after: index, fromBytes: appliedBytes, isStore: true });
   }

@@ -9,10 +9,10 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import { newMessage, payloadBytes } from '../../raft/message.ts';
+import { newRaftMessage, entriesPayloadBytes } from '../../raft/message.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
 import { type Entry, type MemberId, MessageType } from '../../raft/types.ts';
-import type { DurableLog, LogHistory } from './durable.ts';
+import type { DurableRaftLog, WalEntryReader } from './durable.ts';
 import type { PeerTransport } from './peer-transport.ts';
 
 /** Bytes of entries that a member may not have acknowledged yet. */
@@ -22,9 +22,9 @@ const bytesPerMs = 32 * 1024;
 /** A member that acknowledges nothing for this many election timeouts gets the store instead. */
 const silentTimeouts = 3;
 
-export interface LogSenderOptions {
+export interface WalCatchUpSenderOptions {
   readonly raft: RaftMachine;
-  readonly log: DurableLog;
+  readonly log: DurableRaftLog;
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly clock: Clock;
   readonly logger: Log;
@@ -32,13 +32,13 @@ export interface LogSenderOptions {
   readonly electionMs: number;
 }
 
-export class LogSender {
-  readonly #options: LogSenderOptions;
+export class WalCatchUpSender {
+  readonly #options: WalCatchUpSenderOptions;
   /** Continue senders that wait for an acknowledgement. */
   readonly #waiting = new Set<() => void>();
   #stopped = false;
 
-  constructor(options: LogSenderOptions) {
+  constructor(options: WalCatchUpSenderOptions) {
     this.#options = options;
   }
 
@@ -77,7 +77,7 @@ export class LogSender {
     this.look();
   }
 
-  async #sendAll(to: MemberId, after: number, history: LogHistory): Promise<boolean> {
+  async #sendAll(to: MemberId, after: number, history: WalEntryReader): Promise<boolean> {
     const { raft, clock } = this.#options;
     const { term } = raft;
     const match = (): number | undefined => this.#match(to, term);
@@ -87,7 +87,7 @@ export class LogSender {
     if ((match() ?? after) < after) {
       // The answer tells how far the member's log agrees with this one.
       this.#append(to, last, []);
-      if (!(await this.#acknowledgement(() => (match() ?? after) >= after))) return false;
+      if (!(await this.#waitForAck(() => (match() ?? after) >= after))) return false;
     }
     const unacknowledged: { readonly last: number; readonly bytes: number }[] = [];
     let unacknowledgedBytes = 0;
@@ -99,7 +99,7 @@ export class LogSender {
       // The member may have more than expected.
       while (read[0] !== undefined && read[0].Index <= acknowledged) last = read.shift() as Entry;
       if (unacknowledgedBytes >= windowBytes || last.Index >= raft.firstIndex - 1) {
-        if (!(await this.#acknowledgement(() => match() !== acknowledged))) return false;
+        if (!(await this.#waitForAck(() => match() !== acknowledged))) return false;
       } else if (read.length === 0) {
         const aheadMs = sentUntilMs - clock.mono();
         if (aheadMs > 0) await new Promise<void>((resolve) => void clock.after(aheadMs, resolve));
@@ -109,7 +109,7 @@ export class LogSender {
       } else {
         this.#append(to, last, read);
         last = read.at(-1) as Entry;
-        const bytes = payloadBytes(read);
+        const bytes = entriesPayloadBytes(read);
         read = [];
         unacknowledged.push({ last: last.Index, bytes });
         unacknowledgedBytes += bytes;
@@ -128,13 +128,13 @@ export class LogSender {
   /** Sends the entries that follow `before`. */
   #append(to: MemberId, before: Entry, entries: Entry[]): void {
     const { raft, transport, memberId } = this.#options;
-    const m = newMessage(MessageType.MsgApp, to);
+    const m = newRaftMessage(MessageType.MsgApp, to);
     const commit = entries.at(-1)?.Index ?? before.Index;
     transport.send([{ ...m, from: memberId, term: raft.term, index: before.Index, logTerm: before.Term, entries, commit }]);
   }
 
   /** Resolves with false when `isThere` does not become true in time. */
-  #acknowledgement(isThere: () => boolean): Promise<boolean> {
+  #waitForAck(isThere: () => boolean): Promise<boolean> {
     const { clock, electionMs } = this.#options;
     return new Promise((resolve) => {
       const end = (result: boolean): void => {

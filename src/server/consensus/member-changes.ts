@@ -6,15 +6,15 @@ import { invariant } from '../../base/invariant.ts';
 import type { LogFields } from '../../base/log.ts';
 import { failpoint } from '../../base/failpoint.ts';
 import { StateType } from '../../raft/machine.ts';
-import { ConfChangeType, type ConfChange, type Entry, type MemberId, noMember } from '../../raft/types.ts';
+import { ConfChangeType, type ConfChange, type Entry, type MemberId, noMemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { memberId as makeMemberId, idText } from '../membership/ids.ts';
+import { computeMemberId as makeMemberId, formatIdAsHex } from '../membership/ids.ts';
 import { decodeMemberContext, encodeMemberContext } from '../membership/member-json.ts';
 import { checkAddVoter, checkPromoteMember, checkRemoveMember } from '../membership/reconfig-rules.ts';
-import type { MemberDone } from './facade.ts';
-import type { PartOptions } from './part-options.ts';
-import { onComplete, type Proposals } from './proposals.ts';
-import type { RequestIds } from './request-id.ts';
+import type { MemberChangeCallback } from './facade.ts';
+import type { MemberComponentOptions } from './part-options.ts';
+import { completionFromCallback, type ProposalTracker } from './proposals.ts';
+import type { RequestIdGenerator } from './request-id.ts';
 
 /**
  * Time for which a member must have been connected to count as healthy when a change is checked.
@@ -28,7 +28,7 @@ const retryMs = 50;
 const changeNames: ReadonlyMap<number, string> = new Map(Object.entries(ConfChangeType).map(([name, type]) => [type, name]));
 
 /** Damaged rows of a single-member cluster, which no other member can repair. */
-export interface DamagedRowsOfOne {
+export interface SingleMemberCorruption {
   /** Whether the member continues to serve although rows are damaged. */
   readonly areServed: boolean;
   /**
@@ -38,10 +38,10 @@ export interface DamagedRowsOfOne {
   inspect(done: () => void): void;
 }
 
-export interface MemberChangesOptions extends PartOptions {
-  readonly proposals: Proposals;
-  readonly ids: RequestIds;
-  readonly damagedRows?: DamagedRowsOfOne | undefined;
+export interface MembershipChangerOptions extends MemberComponentOptions {
+  readonly proposals: ProposalTracker;
+  readonly ids: RequestIdGenerator;
+  readonly damagedRows?: SingleMemberCorruption | undefined;
   /**
    * Called when this member was removed. `mayBeNeeded`: the remaining members may need its vote
    * once more if they restart before they learn of the removal.
@@ -49,16 +49,16 @@ export interface MemberChangesOptions extends PartOptions {
   readonly onRemoved: (mayBeNeeded: boolean) => void;
 }
 
-export class MemberChanges {
-  readonly #options: MemberChangesOptions;
+export class MembershipChanger {
+  readonly #options: MembershipChangerOptions;
   promoted = 0;
   readonly promoteFailures = new Map<string, number>();
 
-  constructor(options: MemberChangesOptions) {
+  constructor(options: MembershipChangerOptions) {
     this.#options = options;
   }
 
-  add(peerUrls: readonly string[], isLearner: boolean, done: MemberDone): void {
+  add(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
     const { cluster, damagedRows } = this.#options;
     // The second member of a cluster copies its data from the first. If a row there is damaged, the
     // new voter could never join, nor be removed again.
@@ -66,7 +66,7 @@ export class MemberChanges {
     else this.#add(peerUrls, isLearner, done);
   }
 
-  #add(peerUrls: readonly string[], isLearner: boolean, done: MemberDone): void {
+  #add(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
     const { config, clock, damagedRows } = this.#options;
     if (damagedRows?.areServed === true) {
       done(errors.memberWasDamaged, undefined);
@@ -98,7 +98,7 @@ export class MemberChanges {
     );
   }
 
-  remove(id: MemberId, done: MemberDone): void {
+  remove(id: MemberId, done: MemberChangeCallback): void {
     if (this.#options.config.strictReconfigCheck) {
       const refused = this.#mayRemove(id);
       if (refused !== undefined) {
@@ -109,7 +109,7 @@ export class MemberChanges {
     this.#propose({ id: 0n, type: ConfChangeType.ConfChangeRemoveNode, nodeId: id, context: new Uint8Array(0) }, id, done);
   }
 
-  update(id: MemberId, peerUrls: readonly string[], done: MemberDone): void {
+  update(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void {
     const member: ClusterMember = { id, peerUrls: [...peerUrls].sort(), isLearner: false, name: '', clientUrls: [] };
     this.#propose(
       { id: 0n, type: ConfChangeType.ConfChangeUpdateNode, nodeId: id, context: encodeMemberContext({ member, isPromote: false }) },
@@ -119,25 +119,25 @@ export class MemberChanges {
   }
 
   /** Only the leader knows a learner's progress, so other members pass the request on to it. */
-  promote(id: MemberId, done: MemberDone): void {
+  promote(id: MemberId, done: MemberChangeCallback): void {
     const { leadership, transport, timeoutMs } = this.#options;
-    const counted: MemberDone = (error, result) => {
+    const counted: MemberChangeCallback = (error, result) => {
       if (error === undefined) this.promoted++;
       else this.promoteFailures.set(error.message, (this.promoteFailures.get(error.message) ?? 0) + 1);
       done(error, result);
     };
     if (leadership.isLeader) {
-      this.#promoteHere(id, counted);
+      this.#promoteLocally(id, counted);
       return;
     }
     leadership.wait(timeoutMs, (lead) => {
-      if (lead === noMember) counted(errors.timeout, undefined);
-      else if (lead === this.#options.memberId) this.#promoteHere(id, counted);
+      if (lead === noMemberId) counted(errors.timeout, undefined);
+      else if (lead === this.#options.memberId) this.#promoteLocally(id, counted);
       else transport.promoteMember(lead, id, counted);
     });
   }
 
-  #promoteHere(id: MemberId, done: MemberDone): void {
+  #promoteLocally(id: MemberId, done: MemberChangeCallback): void {
     const refused = this.#mayPromote(id);
     if (refused !== undefined) {
       done(refused, undefined);
@@ -198,8 +198,8 @@ export class MemberChanges {
     failpoint('afterIsMemberExist');
     if (refused !== undefined) {
       log.error('Validation on configuration change failed', { error: refused.message });
-      raft.applyConfChange({ ...change, nodeId: noMember });
-      return () => this.#answer(change, refused);
+      raft.applyConfChange({ ...change, nodeId: noMemberId });
+      return () => this.#respond(change, refused);
     }
     const led = raft.state === StateType.Leader;
     const confState = raft.applyConfChange(change);
@@ -258,8 +258,8 @@ export class MemberChanges {
       }
     }
     return () => {
-      if (change.type === ConfChangeType.ConfChangeRemoveNode) cluster.settleRemoval(change.nodeId);
-      this.#answer(change, undefined);
+      if (change.type === ConfChangeType.ConfChangeRemoveNode) cluster.markRemovalDurable(change.nodeId);
+      this.#respond(change, undefined);
     };
   }
 
@@ -278,26 +278,26 @@ export class MemberChanges {
       [ConfChangeType.ConfChangeRemoveNode]: member === undefined,
       [ConfChangeType.ConfChangeUpdateNode]: true,
     }[change.type];
-    raft.applyConfChange(took === true ? change : { ...change, nodeId: noMember });
+    raft.applyConfChange(took === true ? change : { ...change, nodeId: noMemberId });
   }
 
-  #answer(change: ConfChange, error: Status | undefined): void {
+  #respond(change: ConfChange, error: Status | undefined): void {
     this.#options.proposals.claim(change.id)?.complete(error, undefined);
   }
 
-  #propose(change: ConfChange, subject: MemberId, done: MemberDone): void {
+  #propose(change: ConfChange, subject: MemberId, done: MemberChangeCallback): void {
     const { ids, proposals, raft, leadership, timeoutMs, cluster } = this.#options;
     const low = ids.nextLow();
     const whole: ConfChange = { ...change, id: ids.id(low) };
     proposals.wait(
       low,
-      onComplete((error) => {
+      completionFromCallback((error) => {
         if (error !== undefined) done(error, undefined);
         else done(undefined, { member: cluster.member(subject), members: cluster.members() });
       }),
     );
     leadership.wait(timeoutMs, (lead) => {
-      if (lead === noMember || !proposals.has(whole.id)) return;
+      if (lead === noMemberId || !proposals.has(whole.id)) return;
       if (raft.proposeConfChange(whole) !== 'ok') proposals.abandon(low, { code: 2, message: 'raft proposal dropped' });
       this.#options.wake();
     });
@@ -309,7 +309,7 @@ export class MemberChanges {
       const refused = checkAddVoter(members);
       if (refused !== undefined)
         return this.#reject('rejecting member add request; not enough healthy members', refused, {
-          'requested-member-add': idText(member.id),
+          'requested-member-add': formatIdAsHex(member.id),
         });
     }
     const voters = members.filter((m) => !m.isLearner);
@@ -319,7 +319,7 @@ export class MemberChanges {
     return this.#reject(
       'rejecting member add request; local member has not been connected to majority peers, reconfigure breaks active quorum',
       errors.unhealthy,
-      { 'requested-member-add': idText(member.id) },
+      { 'requested-member-add': formatIdAsHex(member.id) },
     );
   }
 

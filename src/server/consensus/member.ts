@@ -6,35 +6,35 @@ import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { failpoint, failpointThen } from '../../base/failpoint.ts';
+import { failpoint, failpointWithCallback } from '../../base/failpoint.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
-import { Roster } from '../../base/roster.ts';
+import { HandleList } from '../../base/roster.ts';
 import type { RaftMachine, RaftStatus, SoftState } from '../../raft/machine.ts';
-import { type Entry, type MemberId, type Message, MessageType, noMember, type Snapshot } from '../../raft/types.ts';
+import { type Entry, type MemberId, type Message, MessageType, noMemberId, type Snapshot } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { Applier } from '../apply/applier.ts';
-import type { ApplyResult, AuthInfo, Completion, RaftRequest } from '../../api/proposal.ts';
+import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { Cluster, ClusterMember } from '../membership/cluster.ts';
+import type { ClusterMembership, ClusterMember } from '../membership/cluster.ts';
 import type { MvccStore } from '../mvcc/types.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { DurableLog, SnapshotFiles } from './durable.ts';
-import { Duties } from './duties.ts';
-import type { LeaseInfo, MemberDone, MemberFacade } from './facade.ts';
+import type { DurableRaftLog, RaftSnapshotFiles } from './durable.ts';
+import { MemberBackgroundTasks } from './duties.ts';
+import type { LeaseInfo, MemberChangeCallback, MemberFacade } from './facade.ts';
 import { EntryApplier } from './entry-applier.ts';
-import { FirstElection } from './first-election.ts';
-import { Leadership } from './leadership.ts';
-import { LeaseRequests } from './lease-requests.ts';
-import { type DamagedRowsOfOne, MemberChanges } from './member-changes.ts';
-import type { PeerLink, PeerTransport } from './peer-transport.ts';
-import { Proposals } from './proposals.ts';
-import { RaftSpans } from './raft-spans.ts';
+import { InitialCampaign } from './first-election.ts';
+import { LeaderTracker } from './leadership.ts';
+import { LeaseRequestRouter } from './lease-requests.ts';
+import { type SingleMemberCorruption, MembershipChanger } from './member-changes.ts';
+import type { PeerReachability, PeerTransport } from './peer-transport.ts';
+import { ProposalTracker } from './proposals.ts';
+import { RaftTraceSpans } from './raft-spans.ts';
 import { ReadIndex } from './read-index.ts';
-import { ReadyLoop, type ReadyEvents, type ReadyLoopOptions } from './ready-loop.ts';
-import { RequestIds } from './request-id.ts';
+import { ReadyLoop, type ReadyLoopHooks, type ReadyLoopOptions } from './ready-loop.ts';
+import { RequestIdGenerator } from './request-id.ts';
 
 /**
  * New requests are refused while more committed entries than this wait to be applied. The second
@@ -70,8 +70,8 @@ export interface MemberOptions {
   readonly random: Random;
   readonly log: Log;
   readonly raft: RaftMachine;
-  readonly durableLog: DurableLog;
-  readonly snapshots: SnapshotFiles;
+  readonly durableLog: DurableRaftLog;
+  readonly snapshots: RaftSnapshotFiles;
   readonly transport: PeerTransport;
   /** Index of the newest raft snapshot on disk. */
   readonly snapshotIndex: number;
@@ -93,9 +93,9 @@ export interface MemberOptions {
   readonly lessor: Lessor;
   readonly auth: AuthStore;
   readonly alarms: AlarmStore;
-  readonly cluster: Cluster & { v2Snapshot(): Uint8Array };
+  readonly cluster: ClusterMembership & { v2Snapshot(): Uint8Array };
   readonly applier: Applier;
-  readonly damagedRows?: DamagedRowsOfOne | undefined;
+  readonly damagedRows?: SingleMemberCorruption | undefined;
   /**
    * Replaces the backend's content by a received snapshot. `done` runs in the turn of the swap,
    * after mvcc, leases, auth, alarms and members were read again.
@@ -113,7 +113,7 @@ export interface MemberOptions {
   readonly beforePublishing?: ((done: () => void) => void) | undefined;
 }
 
-export class Member implements MemberFacade, ReadyEvents {
+export class Member implements MemberFacade, ReadyLoopHooks {
   readonly config: ServerConfig;
   readonly clock: Clock;
   readonly random: Random;
@@ -124,44 +124,44 @@ export class Member implements MemberFacade, ReadyEvents {
   readonly lessor: Lessor;
   readonly auth: AuthStore;
   readonly alarms: AlarmStore;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
   /** Longest time that a request waits: 5 s plus two election timeouts. */
   readonly requestTimeoutMs: number;
-  readonly leadership: Leadership;
-  readonly proposals: Proposals;
+  readonly leadership: LeaderTracker;
+  readonly proposals: ProposalTracker;
   readonly reads: ReadIndex;
-  readonly duties: Duties;
-  readonly changes: MemberChanges;
-  readonly leases: LeaseRequests;
+  readonly duties: MemberBackgroundTasks;
+  readonly changes: MembershipChanger;
+  readonly leases: LeaseRequestRouter;
   readonly loop: ReadyLoop;
 
   readonly #options: MemberOptions;
   readonly #raft: RaftMachine;
-  readonly #ids: RequestIds;
-  readonly #spans = new RaftSpans();
-  readonly #firstElection: FirstElection;
+  readonly #ids: RequestIdGenerator;
+  readonly #spans = new RaftTraceSpans();
+  readonly #initialCampaign: InitialCampaign;
   readonly #entries: EntryApplier;
-  readonly #onStop = new Roster<() => void>();
+  readonly #onStop = new HandleList<() => void>();
   #backend: Backend;
   /** Ends requests that have waited too long. */
   #expiry: Timer | undefined;
   #stopped = false;
   #onPublished: (() => void) | undefined;
   /** Answers the configuration change that was just applied; called once its index is set. */
-  #confAnswer: (() => void) | undefined;
+  #confChangeResponder: (() => void) | undefined;
   #firstCommitTerm = 0;
   #soleVoter = false;
   /** The term in which this member led when the process was paused, until a quorum has answered; else 0. */
-  #doubtedTerm = 0;
+  #uncertainTerm = 0;
   heartbeatFailures = 0;
   /** Entries up to this index may have been written long before this member read them. */
   #lateUpTo: number;
   #leaderHeardMs = -Infinity;
   /** The same by the clock that shows the time, ms since 1970. */
   #leaderHeardWallMs = -Infinity;
-  #wasCutOff = false;
+  #wasPartitioned = false;
   /** When the leader was heard again, monotonic ms. */
-  #backSinceMs = 0;
+  #reconnectedMs = 0;
   /** Until then, the leader sends what it had committed before, monotonic ms. */
   #catchesUpUntilMs = -Infinity;
   /** What was committed at some moment, and when that was, monotonic ms. */
@@ -184,23 +184,23 @@ export class Member implements MemberFacade, ReadyEvents {
     this.#raft = options.raft;
     const { config, clock, memberId } = options;
     this.requestTimeoutMs = 5000 + 2 * config.electionMs;
-    this.#ids = new RequestIds(memberId, clock.wall(), options.newestIdMs);
+    this.#ids = new RequestIdGenerator(memberId, clock.wall(), options.newestIdMs);
     this.#lateUpTo = options.raft.lastIndex;
-    this.leadership = new Leadership(clock, config.electionMs);
+    this.leadership = new LeaderTracker(clock, config.electionMs);
     // The order matters: each part uses those made before it.
     this.proposals = this.#makeProposals();
     this.reads = this.#makeReads();
     this.changes = this.#makeChanges();
     this.leases = this.#makeLeases();
-    this.duties = this.#makeDuties();
+    this.duties = this.#makeBackgroundTasks();
     this.#entries = this.#makeEntries();
     this.loop = this.#makeLoop();
-    this.#firstElection = this.#makeFirstElection();
+    this.#initialCampaign = this.#makeInitialCampaign();
     this.#votersChanged();
   }
 
   /** Options that several of the parts below share. */
-  get #common() {
+  get #componentOptions() {
     const { config, clock, memberId, raft, log, transport, cluster } = this.#options;
     return {
       config,
@@ -217,9 +217,9 @@ export class Member implements MemberFacade, ReadyEvents {
     };
   }
 
-  #makeProposals(): Proposals {
-    const { config, raft, clock, timeoutMs, wake } = this.#common;
-    return new Proposals({
+  #makeProposals(): ProposalTracker {
+    const { config, raft, clock, timeoutMs, wake } = this.#componentOptions;
+    return new ProposalTracker({
       raft,
       ids: this.#ids,
       maxRequestBytes: config.maxRequestBytes,
@@ -233,7 +233,7 @@ export class Member implements MemberFacade, ReadyEvents {
   }
 
   #makeReads(): ReadIndex {
-    const { raft, clock, log, timeoutMs, wake } = this.#common;
+    const { raft, clock, log, timeoutMs, wake } = this.#componentOptions;
     return new ReadIndex({
       raft,
       ids: this.#ids,
@@ -246,9 +246,9 @@ export class Member implements MemberFacade, ReadyEvents {
     });
   }
 
-  #makeChanges(): MemberChanges {
-    return new MemberChanges({
-      ...this.#common,
+  #makeChanges(): MembershipChanger {
+    return new MembershipChanger({
+      ...this.#componentOptions,
       proposals: this.proposals,
       ids: this.#ids,
       damagedRows: this.#options.damagedRows,
@@ -256,15 +256,15 @@ export class Member implements MemberFacade, ReadyEvents {
     });
   }
 
-  #makeLeases(): LeaseRequests {
+  #makeLeases(): LeaseRequestRouter {
     const { proposals, reads } = this;
-    return new LeaseRequests({ ...this.#common, lessor: this.lessor, proposals, reads, loop: () => this.loop });
+    return new LeaseRequestRouter({ ...this.#componentOptions, lessor: this.lessor, proposals, reads, loop: () => this.loop });
   }
 
-  #makeDuties(): Duties {
+  #makeBackgroundTasks(): MemberBackgroundTasks {
     const { proposals, reads } = this;
-    return new Duties({
-      ...this.#common,
+    return new MemberBackgroundTasks({
+      ...this.#componentOptions,
       snapshotNow: () => this.loop.snapshotNow(),
       serverVersion: this.#options.serverVersion,
       lessor: this.lessor,
@@ -277,11 +277,11 @@ export class Member implements MemberFacade, ReadyEvents {
   #makeEntries(): EntryApplier {
     const { clusterId, alarms, applier, onApplied, onSlice } = this.#options;
     const { proposals } = this;
-    return new EntryApplier({ ...this.#common, clusterId, alarms, applier, proposals, spans: this.#spans, onApplied, onSlice });
+    return new EntryApplier({ ...this.#componentOptions, clusterId, alarms, applier, proposals, spans: this.#spans, onApplied, onSlice });
   }
 
   #makeLoop(): ReadyLoop {
-    const { config, memberId, raft, transport, clock, log, backend } = this.#common;
+    const { config, memberId, raft, transport, clock, log, backend } = this.#componentOptions;
     const { durableLog, snapshots, snapshotIndex, logCutEntries, prefersLog, keepsLog, loopClock } = this.#options;
     return new ReadyLoop({
       raft,
@@ -305,8 +305,8 @@ export class Member implements MemberFacade, ReadyEvents {
     });
   }
 
-  #makeFirstElection(): FirstElection {
-    return new FirstElection({ ...this.#common, soleVoter: () => this.#soleVoter });
+  #makeInitialCampaign(): InitialCampaign {
+    return new InitialCampaign({ ...this.#componentOptions, soleVoter: () => this.#soleVoter });
   }
 
   /** Starts ticking. `ready` runs when the member has published itself and can serve clients. */
@@ -321,7 +321,7 @@ export class Member implements MemberFacade, ReadyEvents {
       this.proposals.expire();
       this.reads.expire();
     });
-    this.#firstElection.start();
+    this.#initialCampaign.start();
   }
 
   /** Ends all waiting requests. The caller closes the log and the store. */
@@ -330,7 +330,7 @@ export class Member implements MemberFacade, ReadyEvents {
     this.#stopped = true;
     for (const fn of this.#onStop.items()) fn();
     this.#expiry?.cancel();
-    this.#firstElection.stop();
+    this.#initialCampaign.stop();
     this.duties.stop();
     this.leadership.stop();
     this.proposals.stop();
@@ -421,7 +421,7 @@ export class Member implements MemberFacade, ReadyEvents {
     return this.#ids.id(this.#ids.nextLow());
   }
 
-  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: Completion): void {
+  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback): void {
     if (this.#tooBusy(this.config.priorityRequest && request.leaseRevoke !== undefined)) {
       this.proposals.failed++;
       completion.complete(errors.tooManyRequestsUnknown, undefined);
@@ -430,7 +430,7 @@ export class Member implements MemberFacade, ReadyEvents {
     this.proposals.propose(request, auth, completion);
   }
 
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: Completion, message?: unknown): void {
+  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback, message?: unknown): void {
     if (this.#tooBusy(false)) {
       this.proposals.failed++;
       completion.complete(errors.tooManyRequestsUnknown, undefined);
@@ -462,21 +462,21 @@ export class Member implements MemberFacade, ReadyEvents {
     return this.#options.transport.activeSince(id) !== undefined;
   }
 
-  linkWith(id: MemberId): PeerLink {
+  linkWith(id: MemberId): PeerReachability {
     const isConnected = this.isConnectedWith(id);
     return this.#options.transport.linkWith?.(id) ?? { reaches: isConnected, isReached: isConnected };
   }
 
-  addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberDone): void {
+  addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
     this.changes.add(peerUrls, isLearner, done);
   }
-  removeMember(id: MemberId, done: MemberDone): void {
+  removeMember(id: MemberId, done: MemberChangeCallback): void {
     this.changes.remove(id, done);
   }
-  updateMember(id: MemberId, peerUrls: readonly string[], done: MemberDone): void {
+  updateMember(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void {
     this.changes.update(id, peerUrls, done);
   }
-  promoteMember(id: MemberId, done: MemberDone): void {
+  promoteMember(id: MemberId, done: MemberChangeCallback): void {
     this.changes.promote(id, done);
   }
   moveLeader(to: MemberId, done: (error: Status | undefined) => void): void {
@@ -505,7 +505,7 @@ export class Member implements MemberFacade, ReadyEvents {
 
   /** Handles a message from another member. */
   step(message: Message): void {
-    if (message.type === MessageType.MsgApp || message.type === MessageType.MsgHeartbeat) this.#leaderHeard(message);
+    if (message.type === MessageType.MsgApp || message.type === MessageType.MsgHeartbeat) this.#recordLeaderContact(message);
     this.loop.step(message);
   }
 
@@ -513,25 +513,25 @@ export class Member implements MemberFacade, ReadyEvents {
    * When the leader returns after some time, the entries that it has committed by then may be old. The
    * monotonic clock does not count the time during which the machine slept or was paused.
    */
-  #leaderHeard(message: Message): void {
+  #recordLeaderContact(message: Message): void {
     const { electionMs } = this.config;
     const now = this.loop.lastTickMs;
     const monoMs = this.clock.mono();
     const wallMs = this.clock.wall();
     const awayMs = Math.max(now - this.#leaderHeardMs, wallMs - this.#leaderHeardWallMs);
-    if (awayMs > electionMs) [this.#wasCutOff, this.#backSinceMs] = [true, monoMs];
+    if (awayMs > electionMs) [this.#wasPartitioned, this.#reconnectedMs] = [true, monoMs];
     // There was nothing to catch up with.
-    else if (monoMs - this.#backSinceMs > resentMs) this.#wasCutOff = false;
+    else if (monoMs - this.#reconnectedMs > resentMs) this.#wasPartitioned = false;
     this.#leaderHeardMs = now;
     this.#leaderHeardWallMs = wallMs;
-    if (this.#wasCutOff && message.type === MessageType.MsgApp) {
-      this.#wasCutOff = false;
+    if (this.#wasPartitioned && message.type === MessageType.MsgApp) {
+      this.#wasPartitioned = false;
       // Older messages that waited in the connection come first, and tell only a part of it.
       this.#catchesUpUntilMs = monoMs + electionMs;
     }
     // A leader sends entries before they are committed, unless it had to send others first, or the store.
     const isOld = message.entries.length > 0 && message.commit > message.index;
-    if (isOld || this.#wasCutOff || monoMs < this.#catchesUpUntilMs) this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
+    if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs) this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
     // Entries that arrived in time may wait here, for the disk or until others are applied.
     if (monoMs - this.#committed.atMs < electionMs / 2) return;
     this.#lateUpTo = Math.max(this.#lateUpTo, this.#committed.index);
@@ -561,10 +561,10 @@ export class Member implements MemberFacade, ReadyEvents {
     return this.#ids.timeOf(id, this.clock.wall());
   }
 
-  // Calls from the ready loop (`ReadyEvents`).
+  // Calls from the ready loop (`ReadyLoopHooks`).
 
   feed(): void {
-    this.#ids.passTime(this.clock.wall());
+    this.#ids.advanceTime(this.clock.wall());
     this.proposals.feed();
     this.reads.feed();
   }
@@ -614,8 +614,8 @@ export class Member implements MemberFacade, ReadyEvents {
     return true;
   }
 
-  sliceBegins(nowMs: number): void {
-    this.#entries.sliceBegins(nowMs);
+  beginApplySlice(nowMs: number): void {
+    this.#entries.beginApplySlice(nowMs);
   }
 
   #firstOfTerm(entry: Entry): void {
@@ -628,28 +628,28 @@ export class Member implements MemberFacade, ReadyEvents {
   }
 
   applyConfChange(entry: Entry): void {
-    this.#confAnswer = this.changes.apply(entry);
+    this.#confChangeResponder = this.changes.apply(entry);
     this.#votersChanged();
   }
 
   #votersChanged(): void {
     const { confState } = this.#raft.status();
     this.#soleVoter = confState.voters.length === 1 && confState.voters[0] === this.memberId && confState.votersOutgoing.length === 0;
-    this.#firstElection.votersChanged();
+    this.#initialCampaign.votersChanged();
   }
 
   entryApplied(_entry: Entry): void {
-    if (!this.#entries.answer() && this.#confAnswer !== undefined) {
+    if (!this.#entries.answer() && this.#confChangeResponder !== undefined) {
       // Commit at once instead of with the next batch. If one of two voters was removed, and the
       // other restarted before this commit, it would wait for the vote of a member that no longer
       // exists.
-      this.#backend.commit(this.#confAnswer);
-      this.#confAnswer = undefined;
+      this.#backend.commit(this.#confChangeResponder);
+      this.#confChangeResponder = undefined;
     }
   }
 
   appliedTo(index: number): void {
-    this.#entries.sliceEnds();
+    this.#entries.endApplySlice();
     this.reads.appliedTo(index);
     this.leases.appliedTo(index);
   }
@@ -666,7 +666,7 @@ export class Member implements MemberFacade, ReadyEvents {
     failpoint('applyBeforeOpenSnapshot');
     this.#options.installSnapshot(snapshot, (backend) => {
       this.log.info('applySnapshot: opened snapshot backend');
-      failpointThen('applyAfterOpenSnapshot', () => {
+      failpointWithCallback('applyAfterOpenSnapshot', () => {
         this.#backend = backend;
         for (const m of before) if (cluster.member(m.id) === undefined && m.id !== memberId) transport.removePeer(m.id);
         for (const m of cluster.members()) if (m.id !== memberId) transport.addPeer(m.id, m.peerUrls);
@@ -710,9 +710,9 @@ export class Member implements MemberFacade, ReadyEvents {
     if (this.#soleVoter) return;
     this.leases.doubt();
     if (!this.isLeader) return;
-    this.#doubtedTerm = this.#raft.term;
+    this.#uncertainTerm = this.#raft.term;
     this.reads.read(() => {
-      this.#doubtedTerm = 0;
+      this.#uncertainTerm = 0;
       this.loop.wake();
     });
   }
@@ -720,14 +720,14 @@ export class Member implements MemberFacade, ReadyEvents {
   /** After a pause, requests may be read from their sockets before the tick that reports it. */
   #mayBeDeposed(): boolean {
     if (this.#soleVoter) return false;
-    return this.#doubtedTerm === this.#raft.term || this.clock.mono() - this.loop.lastTickMs > this.config.electionMs;
+    return this.#uncertainTerm === this.#raft.term || this.clock.mono() - this.loop.lastTickMs > this.config.electionMs;
   }
 
   diskStalled(ms: number): void {
     const to = this.#successor();
     this.log.warn('leader cannot write to its disk; handing leadership over', {
       'local-member-id': this.memberId,
-      'transferee-member-id': to ?? noMember,
+      'transferee-member-id': to ?? noMemberId,
       took: formatDuration(ms),
       'expected-duration': formatDuration(this.config.electionMs),
     });
@@ -758,7 +758,7 @@ export class Member implements MemberFacade, ReadyEvents {
     if (startMs > electedMs - 2 * this.config.electionMs && startMs < electedMs) return errors.timeoutDueToLeaderFail;
     if (lead === this.memberId) {
       if (!this.changes.connectedToQuorumSince(startMs)) return errors.timeoutDueToConnectionLost;
-    } else if (lead !== noMember) {
+    } else if (lead !== noMemberId) {
       const since = this.#options.transport.activeSince(lead);
       if (since === undefined || since > startMs) return errors.timeoutDueToConnectionLost;
     }

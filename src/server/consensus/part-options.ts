@@ -5,19 +5,19 @@ import type { RaftMachine } from '../../raft/machine.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ServerConfig } from '../config/config.ts';
-import type { Cluster } from '../membership/cluster.ts';
-import type { Leadership } from './leadership.ts';
+import type { ClusterMembership } from '../membership/cluster.ts';
+import type { LeaderTracker } from './leadership.ts';
 import type { PeerTransport } from './peer-transport.ts';
 
-export interface PartOptions {
+export interface MemberComponentOptions {
   readonly config: ServerConfig;
   readonly memberId: MemberId;
   readonly clock: Clock;
   readonly log: Log;
   readonly raft: RaftMachine;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
   readonly transport: PeerTransport;
-  readonly leadership: Leadership;
+  readonly leadership: LeaderTracker;
   /** Longest time that a request waits. */
   readonly timeoutMs: number;
   readonly backend: () => Backend;

@@ -5,7 +5,7 @@
  * would wait in vain. A proposal is never duplicated: it is here, in raft, or on its way to one
  * other member.
  */
-import { payloadBytes } from '../../raft/message.ts';
+import { entriesPayloadBytes } from '../../raft/message.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
 
@@ -22,17 +22,17 @@ const waitingBytesMax = 32 << 20;
  */
 const waitingMsMax = 5000;
 
-interface Waiting {
+interface QueuedProposal {
   readonly message: Message;
   readonly bytes: number;
   readonly untilMs: number;
 }
 
-export class PeerProposals {
+export class ForwardedProposalQueue {
   readonly #raft: Pick<RaftMachine, 'step' | 'lead'>;
   readonly #waitMs: number;
   /** In order of arrival. */
-  #waiting: Waiting[] = [];
+  #waiting: QueuedProposal[] = [];
   #bytes = 0;
   /** The leader when the proposals were last offered to raft. */
   #lead: MemberId = 0n;
@@ -50,7 +50,7 @@ export class PeerProposals {
   /** Passes a proposal to raft, or keeps it while raft cannot take it. */
   offer(message: Message, nowMs: number): void {
     if (this.#raft.step(message) !== 'dropped') return;
-    const bytes = payloadBytes(message.entries);
+    const bytes = entriesPayloadBytes(message.entries);
     if (this.#waiting.length >= waitingMax || this.#bytes + bytes > waitingBytesMax) {
       this.#dropped++;
       return;

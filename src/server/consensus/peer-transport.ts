@@ -1,12 +1,12 @@
 /**
  * The interface through which consensus reaches other members. A member without peers uses
- * `nullTransport`.
+ * `nullPeerTransport`.
  */
 import { errors, type Status } from '../../api/status.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import type { BackendView, Revision, StoreFiles } from '../../store/backend.ts';
-import type { LeaseInfo, MemberDone } from './facade.ts';
+import type { LeaseInfo, MemberChangeCallback } from './facade.ts';
 
 export interface PeerTransport {
   /**
@@ -22,7 +22,7 @@ export interface PeerTransport {
    * Sends the files of the store to a member that can use them as they are, and reports the outcome
    * in the same way. Without this method, and for all other members, there is `sendSnapshot`.
    */
-  sendStore?(to: MemberId, source: StoreSource): void;
+  sendStore?(to: MemberId, source: SnapshotTransferSource): void;
   addPeer(id: MemberId, peerUrls: readonly string[]): void;
   removePeer(id: MemberId): void;
   updatePeer(id: MemberId, peerUrls: readonly string[]): void;
@@ -32,7 +32,7 @@ export interface PeerTransport {
    */
   activeSince(id: MemberId): number | undefined;
   /** Which of two members can open connections to the other one. Without this method, both can while there is one. */
-  linkWith?(id: MemberId): PeerLink;
+  linkWith?(id: MemberId): PeerReachability;
   /** Server and cluster version of each other member; undefined for members that did not answer. */
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void;
   /**
@@ -41,9 +41,9 @@ export interface PeerTransport {
    *
    * @param members  whom to ask instead of the peers, which are added only when raft starts
    */
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void, members?: readonly PeerAddress[]): void;
+  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void, members?: readonly PeerAddress[]): void;
   /** The same for one member. */
-  hashAt?(id: MemberId, rev: number, done: (hash: PeerHash | undefined) => void): void;
+  hashAt?(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void;
   /**
    * The newest revision of each member that is connected; undefined for those that do not answer. If
    * it is lower than `from` of that member, any number below `from`: an etcd would have to read all
@@ -79,7 +79,7 @@ export interface PeerTransport {
     withKeys: boolean,
     done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
   ): void;
-  promoteMember(leader: MemberId, id: MemberId, done: MemberDone): void;
+  promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void;
 
   stop(): void;
 }
@@ -87,7 +87,7 @@ export interface PeerTransport {
 /**
  * A snapshot that is still to be taken, since the way in which it is sent depends on the receiver.
  */
-export interface StoreSource {
+export interface SnapshotTransferSource {
   /** A MsgSnap and the files that match it. @throws StoreClosedError, DiskError */
   files(): Promise<{ readonly message: Message; readonly files: StoreFiles }>;
   /** Sends the snapshot as rows instead, by `sendSnapshot`. */
@@ -99,7 +99,7 @@ export interface PeerAddress {
   readonly peerUrls: readonly string[];
 }
 
-export interface PeerLink {
+export interface PeerReachability {
   /** Whether connections are up that this member opened. */
   readonly reaches: boolean;
   /** Whether connections are up that the other member opened. */
@@ -111,11 +111,11 @@ export interface PeerVersion {
   readonly cluster: string;
 }
 
-export interface PeerHash {
+export interface PeerKvHash {
   readonly hash: number;
   readonly hashRevision: number;
   /**
-   * Only hashes with the same compacted revision are comparable. `bareRevision` for a hash that
+   * Only hashes with the same compacted revision are comparable. `emptyKeyspaceCompactRev` for a hash that
    * must not be compared.
    */
   readonly compactRevision: number;
@@ -128,17 +128,17 @@ export interface PeerHash {
  * must not be compared. No member is ever compacted to −2 (−1 means "never"), so leaders, including
  * etcd's, find no match for it.
  */
-export const bareRevision = -2;
+export const emptyKeyspaceCompactRev = -2;
 
 /**
  * Converts a hash to the form that is sent to peers. Before the first compaction, every hash is
  * comparable.
  */
-export function peerHashOf({ hash, hashRevision, compactRevision, bare }: HashResult, revision: number): PeerHash {
-  return { hash, hashRevision, compactRevision: bare && compactRevision >= 0 ? bareRevision : compactRevision, revision };
+export function toPeerKvHash({ hash, hashRevision, compactRevision, bare }: HashResult, revision: number): PeerKvHash {
+  return { hash, hashRevision, compactRevision: bare && compactRevision >= 0 ? emptyKeyspaceCompactRev : compactRevision, revision };
 }
 
-export const nullTransport: PeerTransport = {
+export const nullPeerTransport: PeerTransport = {
   send() {},
   sendSnapshot(_message, view) {
     view.release();

@@ -5,18 +5,18 @@
 import { writeVarint, writeVarint64 } from '../../base/varint.ts';
 import { InternalRaftRequest, RequestHeader } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../api/status.ts';
-import { IdTable } from '../../base/id-table.ts';
+import { IntMap } from '../../base/id-table.ts';
 import { Queue } from '../../base/queue.ts';
 import { type RaftMachine, type StepResult, StateType } from '../../raft/machine.ts';
-import type { AuthInfo, ApplyResult, Completion, RaftRequest } from '../../api/proposal.ts';
-import type { RaftSpans } from './raft-spans.ts';
-import type { RequestIds } from './request-id.ts';
+import type { AuthInfo, ApplyResult, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
+import type { RaftTraceSpans } from './raft-spans.ts';
+import type { RequestIdGenerator } from './request-id.ts';
 
 /**
  * Field numbers in InternalRaftRequest of the requests that are proposed in the bytes that the
  * client sent.
  */
-export const requestField = { put: 4, deleteRange: 5, txn: 6 } as const;
+export const raftRequestFieldNumber = { put: 4, deleteRange: 5, txn: 6 } as const;
 
 /**
  * Maximum number of bytes in proposals that wait for a leader. Further ones fail with "too many
@@ -35,7 +35,7 @@ export class PendingProposal {
   readonly low: number;
   readonly startMs: number;
   /** Undefined after it was called. */
-  completion: Completion | undefined;
+  completion: ProposalCallback | undefined;
   /**
    * The entry's data. Undefined for configuration changes, whose entry raft builds, and after the
    * entry was applied.
@@ -53,7 +53,7 @@ export class PendingProposal {
   constructor(
     low: number,
     startMs: number,
-    completion: Completion,
+    completion: ProposalCallback,
     data: Uint8Array | undefined,
     onlyInTerm: number,
     field: number,
@@ -69,22 +69,22 @@ export class PendingProposal {
   }
 }
 
-export interface ProposalsOptions {
+export interface ProposalTrackerOptions {
   readonly raft: RaftMachine;
-  readonly ids: RequestIds;
+  readonly ids: RequestIdGenerator;
   readonly maxRequestBytes: number;
   readonly timeoutMs: number;
   readonly mono: () => number;
   readonly wake: () => void;
-  readonly spans: RaftSpans;
+  readonly spans: RaftTraceSpans;
   /** Whether this member still acts as the leader, but may have been replaced. Proposals wait meanwhile. */
   readonly mayBeDeposed?: () => boolean;
   /** The timeout error for a request that began at `startMs`. */
   readonly timeoutStatus: (startMs: number) => Status;
 }
 
-export class Proposals {
-  readonly #options: ProposalsOptions;
+export class ProposalTracker {
+  readonly #options: ProposalTrackerOptions;
   /**
    * Proposals made while this member leads, in the order of the log. An applied entry belongs to
    * one of them if its data is the same object, so most are found without decoding the id.
@@ -94,7 +94,7 @@ export class Proposals {
    * All other proposals (forwarded to a leader, or left from a leadership that ended), by the lower
    * 48 bits of their id.
    */
-  readonly #byId = new IdTable<PendingProposal>();
+  readonly #byId = new IntMap<PendingProposal>();
   /** All proposals by start time. A finished one stays until it reaches the head. */
   readonly #byStartTime = new Queue<PendingProposal>();
   /** Proposals that raft does not have yet: gathered in this turn, or waiting for a leader. */
@@ -108,7 +108,7 @@ export class Proposals {
   #nowMs = -1;
   failed = 0;
 
-  constructor(options: ProposalsOptions) {
+  constructor(options: ProposalTrackerOptions) {
     this.#options = options;
   }
 
@@ -120,7 +120,7 @@ export class Proposals {
    * See `MemberFacade.propose`. `onlyInTerm`: the only term in which this member may propose the
    * request; 0 for any.
    */
-  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: Completion, onlyInTerm = 0): void {
+  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback, onlyInTerm = 0): void {
     const low = this.#options.ids.nextLow();
     const header = { ID: this.#options.ids.id(low), username: auth?.username ?? '', authRevision: auth?.revision ?? 0 };
     this.#take(InternalRaftRequest.encode({ ...request, header }), low, onlyInTerm, completion, 0, undefined);
@@ -130,7 +130,7 @@ export class Proposals {
    * See `MemberFacade.proposeEncoded`. The entry consists of the request under its field number,
    * then `header` (field 100) with the id.
    */
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: Completion, message?: unknown): void {
+  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback, message?: unknown): void {
     const low = this.#options.ids.nextLow();
     const header =
       auth === undefined || auth.username === ''
@@ -167,7 +167,7 @@ export class Proposals {
   }
 
   /** Registers the id of a configuration change, whose entry raft builds. */
-  wait(low: number, completion: Completion): void {
+  wait(low: number, completion: ProposalCallback): void {
     if (this.#stopped) {
       completion.complete(errors.stopped, undefined);
       return;
@@ -198,7 +198,7 @@ export class Proposals {
    * Removes and returns the completion of an applied request; undefined if another member proposed
    * it or it has timed out.
    */
-  claim(id: bigint): Completion | undefined {
+  claim(id: bigint): ProposalCallback | undefined {
     if (this.#byId.size === 0) return undefined;
     const proposal = this.#byId.get(this.#options.ids.lowOf(id));
     if (proposal === undefined) return undefined;
@@ -207,7 +207,7 @@ export class Proposals {
   }
 
   /** Removes and returns the completion; the caller must call it. */
-  take(proposal: PendingProposal): Completion | undefined {
+  take(proposal: PendingProposal): ProposalCallback | undefined {
     const { completion } = proposal;
     if (completion === undefined) return undefined;
     proposal.completion = undefined;
@@ -317,7 +317,7 @@ export class Proposals {
     for (const proposal of this.#byStartTime.takeAll()) this.#fail(proposal, errors.stopped);
   }
 
-  #take(data: Uint8Array, low: number, onlyInTerm: number, completion: Completion, field: number, message: unknown): void {
+  #take(data: Uint8Array, low: number, onlyInTerm: number, completion: ProposalCallback, field: number, message: unknown): void {
     if (this.#stopped) {
       completion.complete(errors.stopped, undefined);
       return;
@@ -343,6 +343,6 @@ export class Proposals {
 }
 
 /** Makes a completion from a function. */
-export function onComplete(fn: (error: Status | undefined, result: ApplyResult | undefined) => void): Completion {
+export function completionFromCallback(fn: (error: Status | undefined, result: ApplyResult | undefined) => void): ProposalCallback {
   return { complete: fn };
 }

@@ -4,34 +4,34 @@
  * recognised by their data, so raft and the WAL know nothing of spans. Without a sampled write,
  * none of this code runs.
  */
-import type { Span } from '../../base/trace.ts';
+import type { TraceSpan } from '../../base/trace.ts';
 import type { Entry } from '../../raft/types.ts';
 
 /**
  * Maximum number of sampled writes that are followed at a time. The trace of a further one shows
  * only its call.
  */
-const followedMax = 4096;
+const tracedWritesMax = 4096;
 /** Entries are recognised by their last bytes, which contain the request's id. */
 const tailBytes = 48;
 
-interface Followed {
-  readonly work: Span;
-  readonly raft: Span;
+interface TracedWrite {
+  readonly work: TraceSpan;
+  readonly raft: TraceSpan;
   committedMs: number;
 }
 
-export class RaftSpans {
-  readonly #open = new Map<string, Followed>();
+export class RaftTraceSpans {
+  readonly #open = new Map<string, TracedWrite>();
 
   get idle(): boolean {
     return this.#open.size === 0;
   }
 
   /** Call this when the entry goes to raft. */
-  proposed(data: Uint8Array, work: Span): void {
+  proposed(data: Uint8Array, work: TraceSpan): void {
     work.event('Send raft proposal');
-    if (this.#open.size < followedMax) this.#open.set(keyOf(data), { work, raft: work.child('raft'), committedMs: 0 });
+    if (this.#open.size < tracedWritesMax) this.#open.set(keyOf(data), { work, raft: work.child('raft'), committedMs: 0 });
   }
 
   /**
@@ -39,7 +39,7 @@ export class RaftSpans {
    * undefined if none of them is followed
    */
   saving(entries: readonly Entry[]): (() => void) | undefined {
-    const spans: Span[] = [];
+    const spans: TraceSpan[] = [];
     for (const entry of entries) {
       const found = this.#open.get(keyOf(entry.Data));
       if (found !== undefined) spans.push(found.raft.child('wal', { entries: entries.length }));
@@ -63,7 +63,7 @@ export class RaftSpans {
    * Call this when the entry was applied. The span begins at `startMs`, or at the commit if that
    * was later.
    */
-  applied(data: Uint8Array, work: Span, startMs: number, endMs: number, index: number): void {
+  applied(data: Uint8Array, work: TraceSpan, startMs: number, endMs: number, index: number): void {
     const key = keyOf(data);
     const committedMs = this.#open.get(key)?.committedMs ?? 0;
     this.#open.delete(key);

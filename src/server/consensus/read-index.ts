@@ -10,33 +10,33 @@ import { errors, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
-import { logTrace, traceThresholdMs } from '../../base/step-trace.ts';
+import { logTraceIfSlow, slowTraceThresholdMs } from '../../base/step-trace.ts';
 import { type RaftMachine, type ReadState, StateType } from '../../raft/machine.ts';
-import type { RequestIds } from './request-id.ts';
+import type { RequestIdGenerator } from './request-id.ts';
 
-export type ReadDone = (error: Status | undefined) => void;
+export type LinearizableReadCallback = (error: Status | undefined) => void;
 
 /** Time after which an unanswered ReadIndex is sent again, since messages can get lost. */
 const retryMs = 500;
 
-interface Round {
+interface ReadIndexRound {
   readonly id: bigint;
   readonly context: Uint8Array;
-  readonly readers: ReadDone[];
+  readonly readers: LinearizableReadCallback[];
   readonly startMs: number;
   askedMs: number;
 }
 
-interface Confirmed {
+interface ConfirmedRound {
   readonly index: number;
-  readonly readers: ReadDone[];
+  readonly readers: LinearizableReadCallback[];
   /** Start of the round, and the time of raft's answer; undefined if no round was needed. */
   readonly round: { readonly startMs: number; readonly answeredMs: number } | undefined;
 }
 
 export interface ReadIndexOptions {
   readonly raft: RaftMachine;
-  readonly ids: RequestIds;
+  readonly ids: RequestIdGenerator;
   readonly timeoutMs: number;
   readonly clock: Pick<Clock, 'mono' | 'wall'>;
   readonly logger: Log;
@@ -48,9 +48,9 @@ export interface ReadIndexOptions {
 
 export class ReadIndex {
   readonly #options: ReadIndexOptions;
-  #next: ReadDone[] = [];
-  #round: Round | undefined;
-  #confirmed: Confirmed[] = [];
+  #next: LinearizableReadCallback[] = [];
+  #round: ReadIndexRound | undefined;
+  #confirmed: ConfirmedRound[] = [];
   #stopped = false;
   failed = 0;
   slow = 0;
@@ -61,7 +61,7 @@ export class ReadIndex {
     this.#options = options;
   }
 
-  read(done: ReadDone): void {
+  read(done: LinearizableReadCallback): void {
     if (this.#stopped) {
       done(errors.stopped);
       return;
@@ -106,7 +106,7 @@ export class ReadIndex {
       }
       this.#round = undefined;
       const { startMs, readers } = round;
-      const confirmed: Confirmed = { index: state.index, readers, round: { startMs, answeredMs: this.#options.clock.mono() } };
+      const confirmed: ConfirmedRound = { index: state.index, readers, round: { startMs, answeredMs: this.#options.clock.mono() } };
       if (this.#options.applied() >= state.index) this.#release(confirmed);
       else this.#confirmed.push(confirmed);
       if (this.#next.length > 0) this.#options.wake();
@@ -129,15 +129,15 @@ export class ReadIndex {
   }
 
   /** Continues the readers of a confirmed round. */
-  #release({ index, readers, round }: Confirmed): void {
+  #release({ index, readers, round }: ConfirmedRound): void {
     const { clock, logger } = this.#options;
     const now = clock.mono();
     this.agreedMs = now;
     const applied = this.#options.applied();
     for (const done of readers) done(undefined);
     // Nearly every round ends here; only slow ones are logged.
-    if (round === undefined || now - round.startMs <= traceThresholdMs) return;
-    logTrace(logger, clock, {
+    if (round === undefined || now - round.startMs <= slowTraceThresholdMs) return;
+    logTraceIfSlow(logger, clock, {
       operation: 'linearizableReadLoop',
       detail: [
         ['readStateIndex', index],
@@ -161,7 +161,7 @@ export class ReadIndex {
     const round = this.#round;
     if (round !== undefined) {
       this.#options.logger.info('first commit in current term: resending ReadIndex request');
-      this.#ask(round);
+      this.#sendReadIndex(round);
     } else if (this.#next.length > 0) this.#options.wake();
   }
 
@@ -193,11 +193,11 @@ export class ReadIndex {
         'sent-request-id': round.id,
         'retry-timeout': formatDuration(retryMs),
       });
-      this.#ask(round);
+      this.#sendReadIndex(round);
     }
   }
 
-  #ask(round: Round): void {
+  #sendReadIndex(round: ReadIndexRound): void {
     round.askedMs = this.#options.clock.mono();
     this.#options.raft.readIndex(round.context);
     this.#options.wake();

@@ -23,20 +23,20 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { failpoint, failpointsOn, failpointThen } from '../../base/failpoint.ts';
+import { failpoint, areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import { type RaftMachine, type ReadState, type Ready, type SoftState, StateType } from '../../raft/machine.ts';
 import { type Entry, EntryType, type HardState, type MemberId, type Message, MessageType, type Snapshot } from '../../raft/types.ts';
-import { AwaitedRowError } from '../mvcc/types.ts';
+import { RowRepairPendingError } from '../mvcc/types.ts';
 import type { Backend, BackendView } from '../../store/backend.ts';
 import { ApplyBacklog } from './apply-backlog.ts';
-import type { DurableLog, SnapshotFiles } from './durable.ts';
-import { LogRetention } from './log-retention.ts';
-import { LogSender } from './log-sender.ts';
-import { PeerProposals } from './peer-proposals.ts';
-import type { PeerTransport, StoreSource } from './peer-transport.ts';
-import type { RaftSpans } from './raft-spans.ts';
+import type { DurableRaftLog, RaftSnapshotFiles } from './durable.ts';
+import { CatchUpLogRetention } from './log-retention.ts';
+import { WalCatchUpSender } from './log-sender.ts';
+import { ForwardedProposalQueue } from './peer-proposals.ts';
+import type { PeerTransport, SnapshotTransferSource } from './peer-transport.ts';
+import type { RaftTraceSpans } from './raft-spans.ts';
 
 /**
  * Longest time that one turn applies entries, ms. A leader whose event loop is blocked for longer
@@ -56,8 +56,8 @@ const inboxMax = 4096;
  * The in-memory log is cut after this many applied entries, or this many bytes of them, and with
  * each snapshot. Each cut copies the rest of the log.
  */
-const logCutEntriesDefault = 100;
-const logCutBytes = 4 * 1024 * 1024;
+const logCompactEntriesDefault = 100;
+const logCompactBytes = 4 * 1024 * 1024;
 /** Unapplied entries that a cut may copy for each entry that it removes. */
 const waitingPerCutEntry = 8;
 /**
@@ -65,13 +65,13 @@ const waitingPerCutEntry = 8;
  * for a member without peers. A limit on the number of entries alone would let entries of a
  * megabyte each hold gigabytes.
  */
-const keptLogBytes = 64 * 1024 * 1024;
-const keptLogBytesAlone = 4 * 1024 * 1024;
+const retainedLogBytes = 64 * 1024 * 1024;
+const retainedLogBytesSingle = 4 * 1024 * 1024;
 /**
  * The same while a store is sent to a member, which needs the entries after it. It gets older ones
  * from the write-ahead log, whose segments are kept meanwhile, in up to half of the free space.
  */
-const keptLogBytesWhileSending = 256 * 1024 * 1024;
+const retainedLogBytesWhileSending = 256 * 1024 * 1024;
 /**
  * A member that is behind gets entries from the write-ahead log instead of the store if the store
  * is at least this large, and this many times as large as the entries. A small store arrives within
@@ -85,16 +85,16 @@ const storeToLogBytes = 4;
  */
 const snapshotEveryBytes = 16 * 1024 * 1024;
 /** Entries after which a snapshot is taken although `keepsLog` asks to wait: a start reads them all. */
-const keptEntriesMax = 1_000_000;
+const retainedEntriesMax = 1_000_000;
 
 export interface ReadyLoopOptions {
   readonly raft: RaftMachine;
-  readonly log: DurableLog;
-  readonly snapshots: SnapshotFiles;
+  readonly log: DurableRaftLog;
+  readonly snapshots: RaftSnapshotFiles;
   readonly backend: () => Backend;
   readonly transport: PeerTransport;
   readonly clock: Clock;
-  readonly spans: RaftSpans;
+  readonly spans: RaftTraceSpans;
   readonly logger: Log;
   readonly memberId: MemberId;
   readonly heartbeatMs: number;
@@ -115,11 +115,11 @@ export interface ReadyLoopOptions {
    * needs the log before them.
    */
   readonly keepsLog?: ((entry: Entry) => boolean) | undefined;
-  readonly events: ReadyEvents;
+  readonly events: ReadyLoopHooks;
 }
 
 /** Calls that the loop makes to the rest of consensus, in the order of raft's outputs. */
-export interface ReadyEvents {
+export interface ReadyLoopHooks {
   /**
    * Called before the loop asks raft for a Ready: pass everything that was gathered in this turn to
    * raft.
@@ -128,13 +128,13 @@ export interface ReadyEvents {
   softState(state: SoftState): void;
   readStates(states: readonly ReadState[]): void;
   /** Called when a turn begins to apply entries. */
-  sliceBegins(nowMs: number): void;
+  beginApplySlice(nowMs: number): void;
   /**
    * Applies one entry; the loop then sets the consistent index and raft's applied index.
    *
    * @returns false when the entry needs longer than `untilMs`: the loop passes the same entry again
    * in a later turn, before any other
-   * @throws AwaitedRowError when the entry has had no effect yet: the loop passes it again as well
+   * @throws RowRepairPendingError when the entry has had no effect yet: the loop passes it again as well
    */
   applyNormal(entry: Entry, untilMs: number): boolean;
   applyConfChange(entry: Entry): void;
@@ -167,7 +167,7 @@ export interface ReadyEvents {
   confChangeInStore(entry: Entry): void;
 }
 
-interface Pending {
+interface PendingReady {
   readonly token: number;
   readonly messages: readonly Message[];
   done: boolean;
@@ -184,9 +184,9 @@ export class ReadyLoop {
   #stopped = false;
   #inbox: Message[] = [];
   #droppedMessages = 0;
-  readonly #peerProposals: PeerProposals;
+  readonly #peerProposals: ForwardedProposalQueue;
   /** Readys whose writes are in progress, oldest first. */
-  #pending: Pending[] = [];
+  #pending: PendingReady[] = [];
   /** True while a failpoint sleeps: no Ready is taken, and raft gets no ticks. */
   #held = false;
   /**
@@ -216,7 +216,7 @@ export class ReadyLoop {
   #appliedTerm: number;
 
   #snapshotIndex: number;
-  #snapshotAsked = false;
+  #snapshotRequested = false;
   #savingOwnSnapshot = false;
   #keepsLogAfter: ReadyLoopOptions['keepsLog'];
   #compactedFrom: number;
@@ -233,8 +233,8 @@ export class ReadyLoop {
    * `#appliedBytes` at that index.
    */
   readonly #cuts: { readonly index: number; readonly bytes: number }[] = [];
-  readonly #retention = new LogRetention();
-  readonly #logSender: LogSender;
+  readonly #retention = new CatchUpLogRetention();
+  readonly #logSender: WalCatchUpSender;
   /** The members to which the store is being sent as rows: those of etcd, and of older releases. */
   readonly #rowsSentTo = new Set<MemberId>();
   /** The first applied index of this process. */
@@ -245,18 +245,18 @@ export class ReadyLoop {
   /** Time of raft's last tick. Raft gets no ticks while a failpoint holds the loop. */
   #raftTick: number;
   /** Time of the last report of a stalled disk. */
-  #stallToldMs = -Infinity;
+  #stallReportedMs = -Infinity;
   readonly #heartbeatSent = new Map<MemberId, number>();
 
   constructor(options: ReadyLoopOptions) {
     this.#options = options;
     this.#raft = options.raft;
-    this.#peerProposals = new PeerProposals(options.raft, options.electionMs);
+    this.#peerProposals = new ForwardedProposalQueue(options.raft, options.electionMs);
     this.#clock = options.clock;
     this.#applied = options.backend().consistentIndex;
     this.#appliedFrom = this.#applied;
     this.#appliedTerm = options.backend().consistentTerm;
-    this.#logSender = new LogSender(options);
+    this.#logSender = new WalCatchUpSender(options);
     this.#snapshotIndex = options.snapshotIndex;
     this.#keepsLogAfter = options.keepsLog;
     this.#compactedFrom = this.#applied;
@@ -335,7 +335,7 @@ export class ReadyLoop {
 
   /** Writes a raft snapshot now, or after the one that is being written. */
   snapshotNow(): void {
-    this.#snapshotAsked = this.#savingOwnSnapshot;
+    this.#snapshotRequested = this.#savingOwnSnapshot;
     if (!this.#savingOwnSnapshot && !this.#installing) this.#saveOwnSnapshot();
   }
 
@@ -386,9 +386,9 @@ export class ReadyLoop {
   #watchDisk(now: number): void {
     const oldest = this.#pending[0];
     const { electionMs } = this.#options;
-    if (oldest === undefined || now - oldest.sinceMs <= electionMs || now - this.#stallToldMs <= electionMs) return;
+    if (oldest === undefined || now - oldest.sinceMs <= electionMs || now - this.#stallReportedMs <= electionMs) return;
     if (this.#raft.state !== StateType.Leader) return;
-    this.#stallToldMs = now;
+    this.#stallReportedMs = now;
     this.#options.events.diskStalled(now - oldest.sinceMs);
   }
 
@@ -398,7 +398,7 @@ export class ReadyLoop {
     this.#inbox = [];
     for (const message of inbox) {
       if (message.type === MessageType.MsgProp) this.#peerProposals.offer(message, this.#lastTick);
-      else if (this.#raft.step(message) === 'log-lost') return this.#lost(message);
+      else if (this.#raft.step(message) === 'log-lost') return this.#handleLostLog(message);
     }
     if (inbox.length > 0) this.#logSender.look();
     this.#peerProposals.retry(this.#lastTick, false);
@@ -410,7 +410,7 @@ export class ReadyLoop {
    * The log has lost acknowledged entries, so this member must not send anything more, in
    * particular no vote.
    */
-  #lost(message: Message): void {
+  #handleLostLog(message: Message): void {
     this.#stopped = true;
     this.#ticker?.cancel();
     this.#options.log.lost(message.commit);
@@ -428,7 +428,7 @@ export class ReadyLoop {
     try {
       const now = this.#clock.mono();
       const deadline = now + applySliceMs;
-      this.#options.events.sliceBegins(now);
+      this.#options.events.beginApplySlice(now);
       for (;;) {
         while (!this.#savingSnapshot && !this.#held && this.#raft.hasReady()) this.#handle(this.#raft.ready());
         if (!this.#canApply()) break;
@@ -485,10 +485,10 @@ export class ReadyLoop {
 
     // Step 1: send the messages that need not wait for the disk.
     if (rd.messages.length > 0) this.#send(rd.messages);
-    if (!failpointsOn()) return this.#handleDurable(rd);
+    if (!areFailpointsEnabled()) return this.#handleDurable(rd);
     // A failpoint that sleeps holds the whole loop, ticks included, as it does in etcd.
     this.#held = true;
-    failpointThen('raftBeforeSave', () => {
+    failpointWithCallback('raftBeforeSave', () => {
       this.#held = false;
       if (this.#stopped) return;
       this.#handleDurable(rd);
@@ -498,7 +498,7 @@ export class ReadyLoop {
 
   #handleDurable(rd: Ready): void {
     this.#backlog.log(rd.entries);
-    const pending: Pending = { token: rd.token, messages: rd.messagesAfterAppend, done: false, sinceMs: this.#lastTick };
+    const pending: PendingReady = { token: rd.token, messages: rd.messagesAfterAppend, done: false, sinceMs: this.#lastTick };
     this.#pending.push(pending);
     if (rd.snapshot !== undefined) {
       // Step 2 in the order at the top of this file.
@@ -513,7 +513,7 @@ export class ReadyLoop {
     this.#applyQueue.push(rd.committedEntries);
   }
 
-  #save(rd: Ready, pending: Pending): void {
+  #save(rd: Ready, pending: PendingReady): void {
     if (rd.entries.length === 0 && !rd.mustSync) {
       if (rd.hardState !== undefined) this.#lazyHardState = rd.hardState;
       this.#durable(pending);
@@ -525,7 +525,7 @@ export class ReadyLoop {
     const saved = spans.idle ? undefined : spans.saving(rd.entries);
     this.#options.log.save(rd.entries, hardState, rd.mustSync, () => {
       saved?.();
-      failpointThen('raftAfterSave', () => {
+      failpointWithCallback('raftAfterSave', () => {
         this.#durable(pending);
         this.#drain();
       });
@@ -533,10 +533,10 @@ export class ReadyLoop {
   }
 
   /** Step 4: reports durable Readys to raft in the order in which they were taken. */
-  #durable(pending: Pending): void {
+  #durable(pending: PendingReady): void {
     pending.done = true;
     while (!this.#stopped && this.#pending[0]?.done === true) {
-      const first = this.#pending.shift() as Pending;
+      const first = this.#pending.shift() as PendingReady;
       failpoint('raftBeforeAdvance');
       this.#raft.appendDone(first.token);
       if (first.messages.length > 0) this.#send(first.messages);
@@ -594,7 +594,7 @@ export class ReadyLoop {
    */
   #sendStore(message: Message): void {
     const { transport } = this.#options;
-    this.#retention.sendsStore(message.to, { index: message.snapshot?.metadata?.index ?? 0, appliedBytes: this.#appliedBytes });
+    this.#retention.recordStoreTransfer(message.to, { index: message.snapshot?.metadata?.index ?? 0, appliedBytes: this.#appliedBytes });
     const asRows = (): void => {
       this.#rowsSentTo.add(message.to);
       const view = this.#options.backend().view();
@@ -604,7 +604,7 @@ export class ReadyLoop {
     else transport.sendStore(message.to, { files: () => this.#storeFiles(message), asRows });
   }
 
-  async #storeFiles(message: Message): ReturnType<StoreSource['files']> {
+  async #storeFiles(message: Message): ReturnType<SnapshotTransferSource['files']> {
     let data: Uint8Array = emptyBytes;
     const files = await this.#options.backend().files?.((index, term) => (data = this.#dataOf(index, term)));
     invariant(files !== undefined, 'the store consists of files');
@@ -639,7 +639,7 @@ export class ReadyLoop {
    * Step 2: saves a received snapshot (D-8): file, then WAL record, then hard state. Nothing else
    * goes to the WAL meanwhile. The database file is durable since its arrival.
    */
-  #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: Pending): void {
+  #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingReady): void {
     const { log, snapshots, logger } = this.#options;
     const index = snapshot.metadata?.index ?? 0;
     invariant(index > this.#applied, 'a received snapshot is newer than what is applied', { index, applied: this.#applied });
@@ -676,7 +676,7 @@ export class ReadyLoop {
     let i = this.#applyAt;
     let timeUp = false;
     while (i < batch.length && !this.#stopped) {
-      if (failpointsOn() && this.#unfinished === undefined && !this.#mayApply(batch[i] as Entry)) break;
+      if (areFailpointsEnabled() && this.#unfinished === undefined && !this.#mayApply(batch[i] as Entry)) break;
       if (!this.#applyEntry(batch[i] as Entry, deadline)) {
         timeUp = true;
         break;
@@ -697,8 +697,8 @@ export class ReadyLoop {
     events.appliedTo(this.#applied);
     const snapshotDue =
       !this.#savingOwnSnapshot &&
-      (this.#keepsLogAfter === undefined || this.#applied - this.#snapshotIndex > keptEntriesMax) &&
-      (this.#snapshotAsked ||
+      (this.#keepsLogAfter === undefined || this.#applied - this.#snapshotIndex > retainedEntriesMax) &&
+      (this.#snapshotRequested ||
         this.#applied - this.#snapshotIndex > this.#options.snapshotCount ||
         this.#appliedBytes - this.#snapshotAtBytes > snapshotEveryBytes);
     this.#compactLog(snapshotDue);
@@ -718,7 +718,7 @@ export class ReadyLoop {
     if (entry.Index <= this.#options.backend().consistentIndex) return true;
     let asleep = false;
     let over = false;
-    failpointThen(entry.Type === EntryType.EntryNormal ? 'beforeApplyOneEntryNormal' : 'beforeApplyOneConfChange', () => {
+    failpointWithCallback(entry.Type === EntryType.EntryNormal ? 'beforeApplyOneEntryNormal' : 'beforeApplyOneConfChange', () => {
       over = true;
       if (!asleep) return;
       this.#applyHeld = false;
@@ -747,7 +747,7 @@ export class ReadyLoop {
             return false;
           }
         } catch (error) {
-          if (!(error instanceof AwaitedRowError)) throw error;
+          if (!(error instanceof RowRepairPendingError)) throw error;
           this.#pauseApply();
           return false;
         }
@@ -799,7 +799,7 @@ export class ReadyLoop {
   #saveOwnSnapshot(): void {
     if (this.#savingOwnSnapshot || this.#applied <= this.#snapshotIndex) return;
     this.#savingOwnSnapshot = true;
-    this.#snapshotAsked = false;
+    this.#snapshotRequested = false;
     this.#snapshotAtBytes = this.#appliedBytes;
     const { backend, snapshots, log, logger, events, memberId } = this.#options;
     const index = this.#applied;
@@ -839,10 +839,10 @@ export class ReadyLoop {
   #compactLog(now: boolean): void {
     // Entries that wait are copied with each cut, so a member that is far behind cuts less often.
     const every = Math.max(
-      this.#options.logCutEntries ?? logCutEntriesDefault,
+      this.#options.logCutEntries ?? logCompactEntriesDefault,
       (this.#raft.lastIndex - this.#applied) / waitingPerCutEntry,
     );
-    const due = now || this.#applied - this.#compactedFrom >= every || this.#appliedBytes - this.#compactedAtBytes >= logCutBytes;
+    const due = now || this.#applied - this.#compactedFrom >= every || this.#appliedBytes - this.#compactedAtBytes >= logCompactBytes;
     if (!due) return;
     this.#compactedFrom = this.#applied;
     this.#compactedAtBytes = this.#appliedBytes;
@@ -853,7 +853,7 @@ export class ReadyLoop {
     // A member without peers keeps entries for a member that may be added. If the first ones are
     // already gone, that member needs a snapshot anyway.
     let upTo = Math.min(neededAfter, this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries));
-    const kept = neededAfter < Infinity ? keptLogBytesWhileSending : alone ? keptLogBytesAlone : keptLogBytes;
+    const kept = neededAfter < Infinity ? retainedLogBytesWhileSending : alone ? retainedLogBytesSingle : retainedLogBytes;
     let passed = 0;
     while (passed < cuts.length && this.#appliedBytes - (cuts[passed] as { bytes: number }).bytes >= kept) passed++;
     if (passed > 0) upTo = Math.max(upTo, (cuts[passed - 1] as { index: number }).index);

@@ -31,7 +31,7 @@ const aheadBit = 128;
 /** Ids that are ahead by up to this many ms still tell the time. A burst of requests causes that. */
 const slackMs = 100;
 
-export class RequestIds {
+export class RequestIdGenerator {
   /** The upper 16 bits, at their position in the high word. */
   readonly #prefix: number;
   /** The time in the newest id, ms since 1970, and its counter. */
@@ -56,7 +56,7 @@ export class RequestIds {
   }
 
   /** Updates the time for later ids. It never goes back, so that no id is issued twice. */
-  passTime(wallMs: number): void {
+  advanceTime(wallMs: number): void {
     if (!this.#followsClock) return;
     if (wallMs > this.#clockMs) this.#clockMs = wallMs;
     if (wallMs >= this.#idMs + 1) {
@@ -80,7 +80,7 @@ export class RequestIds {
    */
   timeOf(id: bigint, nearMs: number): number | undefined {
     const low = this.lowOf(id);
-    if (low < 0 || !this.#followsClock || isMarked(low)) return undefined;
+    if (low < 0 || !this.#followsClock || hasAheadBit(low)) return undefined;
     const ms = Math.floor(nearMs / msRange) * msRange + Math.floor(low / 256);
     return ms > nearMs + msRange / 2 ? ms - msRange : ms < nearMs - msRange / 2 ? ms + msRange : ms;
   }
@@ -88,7 +88,7 @@ export class RequestIds {
   /** The lower 48 bits of a new id. They identify a request within this member. */
   nextLow(): number {
     let count = this.#count + 1;
-    if (isMarked(count) !== this.#isAhead) count += aheadBit - (count % aheadBit);
+    if (hasAheadBit(count) !== this.#isAhead) count += aheadBit - (count % aheadBit);
     this.#idMs += count >> 8;
     this.#count = count & 255;
     return (this.#idMs % msRange) * 256 + this.#count;
@@ -111,7 +111,7 @@ export class RequestIds {
   }
 }
 
-const isMarked = (low: number): boolean => low % 256 >= aheadBit;
+const hasAheadBit = (low: number): boolean => low % 256 >= aheadBit;
 
 /**
  * The time in the first id after a start. Two starts with the same saved time differ by the clock.

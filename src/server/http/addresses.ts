@@ -1,26 +1,26 @@
 /** Converts listen URLs to addresses, and reserves ports before anything is served on them. */
 import { type Server } from 'node:net';
 import { splitHostPort } from '../../base/host-port.ts';
-import { hostsAddresses } from '../../wire/hosts-file.ts';
-import { bound, Port, type ListenAddress } from '../../wire/port.ts';
+import { lookupInHostsFile } from '../../wire/hosts-file.ts';
+import { bindServer, BoundPort, type ListenAddress } from '../../wire/port.ts';
 
 /**
  * Parses `http://host:port` or `unix://path`. As in Go, `localhost` means its IPv4 address if there
  * is one, and "all interfaces" of either family means both families.
  */
-export function addressOf(url: string, hostsFile?: string): ListenAddress {
+export function parseListenAddress(url: string, hostsFile?: string): ListenAddress {
   const m = /^([a-z]+):\/\/(.*)$/.exec(url);
   const rest = m?.[2] ?? '';
   if (m?.[1]?.startsWith('unix') === true) return { path: rest };
   const at = splitHostPort(rest);
   const host = at?.host ?? '';
   const port = at?.port ?? 0;
-  if (host === 'localhost') return { host: hostsAddresses(host, hostsFile)[0] ?? '127.0.0.1', port };
+  if (host === 'localhost') return { host: lookupInHostsFile(host, hostsFile)[0] ?? '127.0.0.1', port };
   return { host: host === '0.0.0.0' || host === '::' ? '' : host, port };
 }
 
 /** `host:port` as etcd logs a listener. */
-export function addressText(url: string): string {
+export function formatListenAddress(url: string): string {
   return url.replace(/^[a-z]+:\/\//, '');
 }
 
@@ -28,7 +28,7 @@ export function addressText(url: string): string {
  * A port that is bound at the start of the program, so that a conflict shows before any data is
  * changed, and is served once the member is ready.
  */
-export class ReservedPort extends Port {
+export class ReservedPort extends BoundPort {
   readonly url: string;
   /**
    * Whether the same address is listed both with and without TLS. The first byte of each connection
@@ -43,7 +43,7 @@ export class ReservedPort extends Port {
 
   /** @throws the system's error, such as EADDRINUSE */
   static async reserve(url: string): Promise<ReservedPort> {
-    return new ReservedPort(url, await bound(addressOf(url)));
+    return new ReservedPort(url, await bindServer(parseListenAddress(url)));
   }
 
   /** The URL with the port that the system picked. */

@@ -5,11 +5,11 @@
 import type { Duplex } from 'node:stream';
 import type { HttpRequest } from '../../wire/http.ts';
 import { acceptWebSocket, refuseUpgrade } from '../../wire/websocket.ts';
-import { Gateway } from './gateway.ts';
+import { JsonGateway } from './gateway.ts';
 
 /** Takes over the socket of an upgrade request for one of the gateway's paths. */
-export function upgradeGateway(gateway: Gateway, request: HttpRequest, socket: Duplex, head: Uint8Array): void {
-  if (!Gateway.owns(request.path)) {
+export function upgradeGatewayWebSocket(gateway: JsonGateway, request: HttpRequest, socket: Duplex, head: Uint8Array): void {
+  if (!JsonGateway.owns(request.path)) {
     refuseUpgrade(socket, '404 Not Found');
     return;
   }

@@ -9,17 +9,17 @@
 import { methods, type MethodDef } from '../../api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import { isLasting } from '../../wire/call.ts';
+import { isLongLivedMethod } from '../../wire/call.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
-import { readBody, unescaped, type HttpHeaders, type HttpRequest, type HttpResponse } from '../../wire/http.ts';
+import { readRequestBody, percentDecodePath, type HttpHeaders, type HttpRequest, type HttpResponse } from '../../wire/http.ts';
 import { InProcessChannel, type InProcessCallOptions } from '../../wire/in-process.ts';
-import { forwardedHeader } from '../../wire/metadata.ts';
+import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
-import { JsonEnd, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
-import { AnswersHeld, JsonAnswer } from './json-answer.ts';
-import { jsonPieces, messageFromJson, messageToJson } from './proto-json.ts';
+import { IncompleteJsonError, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
+import { ResponseMemoryBudget, ChunkedJsonResponse } from './json-answer.ts';
+import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-json.ts';
 
-export interface GatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
+export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The largest request as protobuf: --max-request-bytes plus overhead. */
   readonly requestBytesMax: number;
   /** Bytes that large lists may use in memory while they are sent; above this, others wait. */
@@ -32,11 +32,11 @@ export interface GatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
  */
 const jsonInflation = 2;
 const jsonType = 'application/json';
-const answerHeaders: HttpHeaders = { 'Content-Type': jsonType, 'Grpc-Metadata-Content-Type': 'application/grpc' };
+const responseHeaders: HttpHeaders = { 'Content-Type': jsonType, 'Grpc-Metadata-Content-Type': 'application/grpc' };
 const utf8Strict = { fatal: true } as const;
 
 /** Alternative paths of the lease calls. */
-const morePaths: Readonly<Record<string, string>> = {
+const leasePathAliases: Readonly<Record<string, string>> = {
   '/v3/kv/lease/revoke': '/v3/lease/revoke',
   '/v3/kv/lease/timetolive': '/v3/lease/timetolive',
   '/v3/kv/lease/leases': '/v3/lease/leases',
@@ -75,15 +75,15 @@ function thrownStatus(e: unknown): Status {
   return { code: Code.Internal, message: 'internal error' };
 }
 
-export class Gateway {
-  readonly #options: GatewayOptions;
+export class JsonGateway {
+  readonly #options: JsonGatewayOptions;
   readonly #channel: InProcessChannel;
   readonly #routes = new Map<string, MethodDef>();
-  readonly #held: AnswersHeld;
+  readonly #held: ResponseMemoryBudget;
 
-  constructor(options: GatewayOptions) {
+  constructor(options: JsonGatewayOptions) {
     this.#options = options;
-    this.#held = new AnswersHeld(options.heldBytesMax ?? Infinity);
+    this.#held = new ResponseMemoryBudget(options.heldBytesMax ?? Infinity);
     this.#channel = new InProcessChannel({
       table: options.table,
       clock: options.clock,
@@ -92,7 +92,7 @@ export class Gateway {
       onHandlerError: options.onHandlerError,
     });
     for (const m of methods) if (m.httpPath !== '') this.#routes.set(m.httpPath, m);
-    for (const [path, same] of Object.entries(morePaths)) {
+    for (const [path, same] of Object.entries(leasePathAliases)) {
       const m = this.#routes.get(same);
       if (m !== undefined) this.#routes.set(path, m);
     }
@@ -109,7 +109,7 @@ export class Gateway {
 
   /** The method for a path without query. */
   route(path: string): MethodDef | undefined {
-    const plain = unescaped(path.split('?')[0] ?? '');
+    const plain = percentDecodePath(path.split('?')[0] ?? '');
     return this.#routes.get(plain.startsWith('/v3beta/') ? `/v3/${plain.slice('/v3beta/'.length)}` : plain);
   }
 
@@ -120,9 +120,9 @@ export class Gateway {
     const form = request.headers.get('content-type') === 'application/x-www-form-urlencoded';
     const verb = request.method === 'POST' && form ? (request.headers.get('x-http-method-override') ?? 'POST') : request.method;
     if (verb.toUpperCase() !== 'POST') return refuse(response, wrongMethod);
-    const asked = callOptions(request.headers);
+    const asked = callOptionsFromHeaders(request.headers);
     if ('code' in asked) return refuse(response, asked);
-    request.waits = isLasting(method);
+    request.waits = isLongLivedMethod(method);
     // As in etcd, a certificate's name does not count as a user here.
     const options = { ...asked, peer: { ...request.peer, commonName: undefined, holder: request.peer.commonName, viaGateway: true } };
     if (method.responseStream) this.#stream(method, request, response, options);
@@ -169,7 +169,7 @@ export class Gateway {
   #unary(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
     const abort = new AbortController();
     request.onAbort = () => abort.abort();
-    readBody(request, this.bodyBytesMax, (body, aborted) => {
+    readRequestBody(request, this.bodyBytesMax, (body, aborted) => {
       if (aborted) return;
       if (body === undefined) return refuse(response, errors.requestTooLarge);
       let message: object;
@@ -177,8 +177,8 @@ export class Gateway {
         // No JSON value begins with this byte, but a byte order mark does, which Node's decoder
         // would silently drop.
         if (body[0] === 0xef) throw new JsonError("invalid character 'ï' looking for beginning of value");
-        const { text, badAt } = decoded(body);
-        const value = withoutBlanks(text);
+        const { text, badAt } = decodeUtf8Body(body);
+        const value = trimLeadingWhitespace(text);
         const reader = new JsonReader(value, 0, badAt - text.length + value.length);
         // An empty body means an empty message. Text after the first value is ignored.
         message = value === '' ? {} : this.message(method, reader.next(), value, reader);
@@ -191,7 +191,7 @@ export class Gateway {
           const bytes = heldBytes(reply);
           this.#held.bytes += bytes;
           const over = (): void => void (this.#held.bytes -= bytes);
-          const answer = new JsonAnswer(this.#options.clock, response, answerHeaders, jsonPieces(method.response.typeName, reply), over);
+          const answer = new ChunkedJsonResponse(this.#options.clock, response, responseHeaders, messageToJsonChunks(method.response.typeName, reply), over);
           request.onAbort = () => answer.cancel();
           answer.send();
         },
@@ -202,14 +202,14 @@ export class Gateway {
 
   #stream(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
     const stream = this.open(method, options);
-    const lines = new LineWriter(response, method, stream);
+    const lines = new JsonLinesWriter(response, method, stream);
     request.onAbort = () => stream.cancel();
     const decoder = new TextDecoder('utf-8', utf8Strict);
     let text = '';
     let sent = 0;
     const take = (last: boolean): void => {
       for (;;) {
-        text = withoutBlanks(text);
+        text = trimLeadingWhitespace(text);
         if (text === '' || (!method.requestStream && sent > 0)) {
           text = '';
           return;
@@ -219,7 +219,7 @@ export class Gateway {
         try {
           node = reader.next();
         } catch (e) {
-          if (!(e instanceof JsonEnd) || last) throw e;
+          if (!(e instanceof IncompleteJsonError) || last) throw e;
           if (text.length > this.bodyBytesMax) throw new RpcError(errors.requestTooLarge);
           return;
         }
@@ -266,12 +266,12 @@ function heldBytes(reply: object): number {
 }
 
 /** Without blanks in front, since places in error messages count from the value's beginning. */
-const withoutBlanks = (text: string): string => text.replace(/^[ \t\r\n]+/, '');
+const trimLeadingWhitespace = (text: string): string => text.replace(/^[ \t\r\n]+/, '');
 
 const invalidUtf8: Status = { code: Code.InvalidArgument, message: 'proto: syntax error: invalid UTF-8' };
 
 /** Decodes a body, and finds where it stops being valid UTF-8; Infinity: nowhere. */
-function decoded(body: Uint8Array): { readonly text: string; readonly badAt: number } {
+function decodeUtf8Body(body: Uint8Array): { readonly text: string; readonly badAt: number } {
   try {
     return { text: new TextDecoder('utf-8', utf8Strict).decode(body), badAt: Infinity };
   } catch {
@@ -291,7 +291,7 @@ function refuse(response: HttpResponse, status: Status): void {
 }
 
 /** Writes a stream's messages, one JSON object per line, no faster than the client reads them. */
-class LineWriter {
+class JsonLinesWriter {
   readonly #response: HttpResponse;
   #over = false;
 
@@ -302,7 +302,7 @@ class LineWriter {
     stream.onMessage = (message) => {
       if (this.#over) return;
       // Only the first call of `head` has an effect.
-      response.head(200, answerHeaders);
+      response.head(200, responseHeaders);
       if (!response.write(`{"result":${messageToJson(typeName, message)}}\n`)) stream.pause();
     };
     stream.onEnd = (status) => {
@@ -332,13 +332,13 @@ const timeoutUnits: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000
 
 /**
  * Converts HTTP headers to metadata: `Authorization` stays as it is (the auth store reads the token
- * from it), `Grpc-Metadata-X` becomes `x`, `X-Forwarded-For` stays. `Grpc-Timeout` becomes the
+ * from it), `Grpc-Metadata-X` becomes `x`, `X-ForwardedRequest-For` stays. `Grpc-Timeout` becomes the
  * deadline.
  */
-export function callOptions(headers: ReadonlyMap<string, string>): CallOptions | Status {
+export function callOptionsFromHeaders(headers: ReadonlyMap<string, string>): CallOptions | Status {
   const metadata: Record<string, string> = {};
   for (const [name, value] of headers) {
-    if (name === 'authorization' || name === forwardedHeader) metadata[name] = value;
+    if (name === 'authorization' || name === forwardedForHeader) metadata[name] = value;
     else if (name.startsWith('grpc-metadata-')) metadata[name.slice('grpc-metadata-'.length)] = value;
   }
   const timeout = headers.get('grpc-timeout');

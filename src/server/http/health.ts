@@ -1,20 +1,20 @@
 /** `/health`, `/livez` and `/readyz`: a member's answers to health probes. */
-import { keysFrom } from '../../store/key-ranges.ts';
+import { openEndedKeyRange } from '../../store/key-ranges.ts';
 import { alarmName } from '../alarm/alarm-store.ts';
 import type { Log } from '../../base/log.ts';
-import type { Family, Counter, Gauge } from '../../base/metrics.ts';
+import type { MetricFamily, Counter, Gauge } from '../../base/metrics.ts';
 import type { HttpRequest, HttpResponse } from '../../wire/http.ts';
-import { plainText, refuseMethod, respond, respondText } from '../../wire/http-answers.ts';
+import { plainTextContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-answers.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { CompactedError, DamagedRowError, FutureRevisionError } from '../mvcc/types.ts';
+import { CompactedError, CorruptRowError, FutureRevisionError } from '../mvcc/types.ts';
 
 export interface HealthMetrics {
   readonly success: Counter;
   readonly failures: Counter;
   /** Labels: name, type. 1 when the last check succeeded. */
-  readonly check: Family<Gauge>;
+  readonly check: MetricFamily<Gauge>;
   /** Labels: name, status, type. */
-  readonly checks: Family<Counter>;
+  readonly checks: MetricFamily<Counter>;
   /** Called for each range that a check reads. */
   readonly ranged: (ok: boolean, ms: number) => void;
 }
@@ -50,7 +50,7 @@ export class HealthPages {
   /** Answers one of the health paths; returns false for any other. */
   serve(path: string, query: URLSearchParams, request: HttpRequest, response: HttpResponse): boolean {
     if (path === '/health') {
-      if (refuseMethod(request, response)) return true;
+      if (rejectDisallowedMethod(request, response)) return true;
       this.#health(query, response);
       return true;
     }
@@ -62,10 +62,10 @@ export class HealthPages {
       const name = path.slice(root.length + 1);
       const check = checks.get(name);
       if (check === undefined && path !== root) return false;
-      if (refuseMethod(request, response)) return true;
+      if (rejectDisallowedMethod(request, response)) return true;
       if (check === undefined) {
         // etcd has no such check, so it is listed only when it fails.
-        if (type === 'readyz' && !this.#servesClients()) respondText(response, 503, `[-]serving_clients failed: ${notServing}\n`);
+        if (type === 'readyz' && !this.#servesClients()) sendTextResponse(response, 503, `[-]serving_clients failed: ${notServing}\n`);
         else this.#run(type, checks, query, response);
         return true;
       }
@@ -81,12 +81,12 @@ export class HealthPages {
     const answer = (reason: string): void => {
       if (reason === '') {
         this.#metrics.success.inc();
-        respond(response, 200, plainText, '{"health":"true","reason":""}');
+        sendHttpResponse(response, 200, plainTextContentType, '{"health":"true","reason":""}');
         return;
       }
       this.#metrics.failures.inc();
       this.#log.warn('serving /health false', { reason });
-      respondText(response, 503, `{"health":"false","reason":${JSON.stringify(reason)}}`);
+      sendTextResponse(response, 503, `{"health":"false","reason":${JSON.stringify(reason)}}`);
     };
     for (const alarm of this.#member.alarms.list(0)) {
       const name = alarmName(alarm.alarm);
@@ -118,11 +118,11 @@ export class HealthPages {
     };
     const read = (): void => {
       try {
-        this.#member.kv.range({ ...keysFrom(new Uint8Array(1)), rev: 0, limit: 1, countOnly: false });
+        this.#member.kv.range({ ...openEndedKeyRange(new Uint8Array(1)), rev: 0, limit: 1, countOnly: false });
         done(undefined);
       } catch (error) {
         // The member serves all keys but the damaged one, so a supervisor must not end it.
-        if (error instanceof DamagedRowError) done(undefined);
+        if (error instanceof CorruptRowError) done(undefined);
         else if (error instanceof CompactedError || error instanceof FutureRevisionError) done(error.message);
         else throw error;
       }
@@ -144,8 +144,8 @@ export class HealthPages {
       const detail = lines.join('');
       if (failed) {
         this.#log.warn('Health check error', { path: `/${type}`, reason: detail, 'status-code': 503 });
-        respondText(response, 503, detail);
-      } else respondText(response, 200, query.has('verbose') ? `${detail}ok` : 'ok');
+        sendTextResponse(response, 503, detail);
+      } else sendTextResponse(response, 200, query.has('verbose') ? `${detail}ok` : 'ok');
     };
     if (left === 0) finish();
     for (const [name, check] of wanted) {

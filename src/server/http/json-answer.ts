@@ -8,14 +8,14 @@ import type { HttpHeaders, HttpResponse } from '../../wire/http.ts';
 import type { ConnectionLoad } from '../../wire/call.ts';
 
 /** Characters written at a time, which takes about 0.1 ms. */
-const pieceChars = 64 * 1024;
+const chunkChars = 64 * 1024;
 /** Longest work for one answer in one turn, ms. */
 const turnMs = 2;
 
 /**
  * The memory used by all answers of the gateway. While it is above the limit, new large lists wait.
  */
-export class AnswersHeld implements ConnectionLoad {
+export class ResponseMemoryBudget implements ConnectionLoad {
   largeReads = 0;
   bytes = 0;
   readonly #bytesMax: number;
@@ -33,27 +33,27 @@ export class AnswersHeld implements ConnectionLoad {
  * Sends the pieces; a short answer gets a Content-Length. Calls `over` once, when the answer's data
  * is no longer needed.
  */
-export class JsonAnswer {
+export class ChunkedJsonResponse {
   readonly #clock: Clock;
   readonly #response: HttpResponse;
   readonly #headers: HttpHeaders;
-  readonly #pieces: Iterator<string, void>;
-  readonly #over: () => void;
-  #isOver = false;
+  readonly #chunks: Iterator<string, void>;
+  readonly #onDone: () => void;
+  #isDone = false;
 
   constructor(clock: Clock, response: HttpResponse, headers: HttpHeaders, pieces: Iterator<string, void>, over: () => void) {
     this.#clock = clock;
     this.#response = response;
     this.#headers = headers;
-    this.#pieces = pieces;
-    this.#over = over;
+    this.#chunks = pieces;
+    this.#onDone = over;
   }
 
   /** Sends until the client's buffer is full or it is time for other work. */
   readonly send = (): void => {
     const response = this.#response;
     const until = this.#clock.mono() + turnMs;
-    while (!this.#isOver) {
+    while (!this.#isDone) {
       const { text, last } = this.#next();
       response.head(200, this.#headers);
       if (last) {
@@ -72,16 +72,16 @@ export class JsonAnswer {
 
   /** Stops: the client has disconnected or has received everything. */
   cancel(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isDone) return;
+    this.#isDone = true;
     this.#response.onDrain = undefined;
-    this.#over();
+    this.#onDone();
   }
 
   #next(): { readonly text: string; readonly last: boolean } {
     let text = '';
-    while (text.length < pieceChars) {
-      const piece = this.#pieces.next();
+    while (text.length < chunkChars) {
+      const piece = this.#chunks.next();
       if (piece.done === true) return { text, last: true };
       text += piece.value;
     }

@@ -2,7 +2,7 @@
  * A JSON parser that keeps what `JSON.parse` loses and the protobuf mapping needs: 64-bit numbers,
  * repeated names, positions, and the end of each value, since a body may contain several.
  */
-import { goEscapes, goQuoted } from '../../base/go-escapes.ts';
+import { goEscapes, goQuote } from '../../base/go-escapes.ts';
 
 /**
  * Deepest accepted nesting. Nested transactions are limited by --max-txn-ops, and take two levels
@@ -43,14 +43,14 @@ export class JsonError extends Error {
 }
 
 /** The text ends inside a value: the rest may still arrive. */
-export class JsonEnd extends JsonError {
+export class IncompleteJsonError extends JsonError {
   constructor() {
     super('unexpected EOF');
   }
 }
 
 /** Formats a position as `(line 1:15)`, counted from 1, as protobuf does. */
-export function placeOf(text: string, at: number): string {
+export function formatJsonPosition(text: string, at: number): string {
   let line = 1;
   let start = 0;
   for (let i = text.indexOf('\n'); i >= 0 && i < at; i = text.indexOf('\n', i + 1)) {
@@ -94,31 +94,31 @@ export class JsonReader {
 
   /** Skips whitespace; returns true at the end of the text. */
   atEnd(): boolean {
-    this.#blanks();
+    this.#skipWhitespace();
     return this.position >= this.#text.length;
   }
 
   /**
    * Parses the next value. A number at the very end of the text counts as complete.
-   * @throws JsonEnd when the text ends inside the value; JsonError
+   * @throws IncompleteJsonError when the text ends inside the value; JsonError
    */
   next(): JsonNode {
     this.#broken = undefined;
     const node = this.#value(0);
-    this.refused = this.#broken === undefined ? undefined : this.#refusal(this.#broken);
+    this.refused = this.#broken === undefined ? undefined : this.#encodingError(this.#broken);
     return node;
   }
 
-  #refusal({ at, behindHalf }: { readonly at: number; readonly behindHalf: number | undefined }): JsonError {
-    const place = placeOf(this.#text, at);
+  #encodingError({ at, behindHalf }: { readonly at: number; readonly behindHalf: number | undefined }): JsonError {
+    const place = formatJsonPosition(this.#text, at);
     if (behindHalf === undefined) return new JsonError(`proto: syntax error ${place}: invalid UTF-8 in string`, at);
     // Go expects the second surrogate here, and its message quotes the text that it finds instead.
     const other = Buffer.from(this.#text.slice(behindHalf, Math.min(this.position, behindHalf + escapeLength)));
     if (other.length < escapeLength) return new JsonError('proto: unexpected EOF', at);
-    return new JsonError(`proto: syntax error ${place}: invalid escape code ${goQuoted(other.subarray(0, escapeLength))} in string`, at);
+    return new JsonError(`proto: syntax error ${place}: invalid escape code ${goQuote(other.subarray(0, escapeLength))} in string`, at);
   }
 
-  #blanks(): void {
+  #skipWhitespace(): void {
     for (;;) {
       const c = this.#text.charCodeAt(this.position);
       if (c !== 32 && c !== 10 && c !== 13 && c !== 9) return;
@@ -127,12 +127,12 @@ export class JsonReader {
   }
 
   #unexpected(where: string): never {
-    if (this.position >= this.#text.length) throw new JsonEnd();
-    throw new JsonError(`invalid character ${quoted(this.#text, this.position)} ${where}`);
+    if (this.position >= this.#text.length) throw new IncompleteJsonError();
+    throw new JsonError(`invalid character ${quoteGoChar(this.#text, this.position)} ${where}`);
   }
 
   #value(depth: number): JsonNode {
-    this.#blanks();
+    this.#skipWhitespace();
     const at = this.position;
     const c = this.#text[at];
     if (depth >= jsonDepthMax && (c === '{' || c === '[')) throw new JsonError(`invalid character '${c}' exceeded max depth`);
@@ -146,11 +146,11 @@ export class JsonReader {
         return { kind: 'string', at, value, raw: this.#text.slice(at, this.position) };
       }
       case 'n':
-        return this.#word('null', at);
+        return this.#literal('null', at);
       case 't':
-        return this.#word('true', at);
+        return this.#literal('true', at);
       case 'f':
-        return this.#word('false', at);
+        return this.#literal('false', at);
       default:
         return this.#number(at, depth);
     }
@@ -184,17 +184,17 @@ export class JsonReader {
       if (text[end] === '+' || text[end] === '-') end++;
       run('in exponent of numeric literal');
     }
-    if (depth > 0 && end === text.length) throw new JsonEnd();
+    if (depth > 0 && end === text.length) throw new IncompleteJsonError();
     this.position = end;
     return { kind: 'number', at, raw: text.slice(at, end) };
   }
 
-  #word<K extends 'null' | 'true' | 'false'>(word: K, at: number): JsonNode {
+  #literal<K extends 'null' | 'true' | 'false'>(word: K, at: number): JsonNode {
     if (this.#text.startsWith(word, at)) {
       this.position = at + word.length;
       return { kind: word, at };
     }
-    if (word.startsWith(this.#text.slice(at))) throw new JsonEnd();
+    if (word.startsWith(this.#text.slice(at))) throw new IncompleteJsonError();
     let same = 1;
     while (this.#text[at + same] === word[same]) same++;
     this.position = at + same;
@@ -204,21 +204,21 @@ export class JsonReader {
   #object(at: number, depth: number): JsonNode {
     const entries: JsonEntry[] = [];
     this.position++;
-    this.#blanks();
+    this.#skipWhitespace();
     if (this.#text[this.position] === '}') {
       this.position++;
       return { kind: 'object', at, entries };
     }
     for (;;) {
-      this.#blanks();
+      this.#skipWhitespace();
       const nameAt = this.position;
       if (this.#text[nameAt] !== '"') this.#unexpected('looking for beginning of object key string');
       const name = this.#string();
-      this.#blanks();
+      this.#skipWhitespace();
       if (this.#text[this.position] !== ':') this.#unexpected('after object key');
       this.position++;
       entries.push({ name, at: nameAt, value: this.#value(depth + 1) });
-      this.#blanks();
+      this.#skipWhitespace();
       const c = this.#text[this.position];
       if (c !== ',' && c !== '}') this.#unexpected('after object key:value pair');
       this.position++;
@@ -229,14 +229,14 @@ export class JsonReader {
   #array(at: number, depth: number): JsonNode {
     const items: JsonNode[] = [];
     this.position++;
-    this.#blanks();
+    this.#skipWhitespace();
     if (this.#text[this.position] === ']') {
       this.position++;
       return { kind: 'array', at, items };
     }
     for (;;) {
       items.push(this.#value(depth + 1));
-      this.#blanks();
+      this.#skipWhitespace();
       const c = this.#text[this.position];
       if (c !== ',' && c !== ']') this.#unexpected('after array element');
       this.position++;
@@ -254,7 +254,7 @@ export class JsonReader {
       out += run;
       at += run.length;
       const c = text[at];
-      if (c === undefined) throw new JsonEnd();
+      if (c === undefined) throw new IncompleteJsonError();
       if (c === '"') {
         if (this.#badAt > this.position && this.#badAt < at) this.#broken ??= { at: this.position, behindHalf: undefined };
         this.position = at + 1;
@@ -265,14 +265,14 @@ export class JsonReader {
         return this.#unexpected('in string literal');
       }
       const escape = text[at + 1];
-      if (escape === undefined) throw new JsonEnd();
+      if (escape === undefined) throw new IncompleteJsonError();
       if (escape === 'u') {
         const hex = text.slice(at + 2, at + 6);
         if (!/^[0-9a-fA-F]{4}$/.test(hex)) {
-          if (at + 2 + hex.length >= text.length && /^[0-9a-fA-F]*$/.test(hex)) throw new JsonEnd();
+          if (at + 2 + hex.length >= text.length && /^[0-9a-fA-F]*$/.test(hex)) throw new IncompleteJsonError();
           {
             const bad = at + 2 + (/^[0-9a-fA-F]*/.exec(hex)?.[0].length ?? 0);
-            throw new JsonError(`invalid character ${quoted(text, bad)} in \\u hexadecimal character escape`);
+            throw new JsonError(`invalid character ${quoteGoChar(text, bad)} in \\u hexadecimal character escape`);
           }
         }
         out += String.fromCharCode(parseInt(hex, 16));
@@ -287,7 +287,7 @@ export class JsonReader {
         } else if (this.#badAt > at || this.#badAt < this.position) this.#broken ??= { at: this.position, behindHalf: at };
       } else {
         const char = escapes[escape];
-        if (char === undefined) throw new JsonError(`invalid character ${quoted(text, at + 1)} in string escape code`);
+        if (char === undefined) throw new JsonError(`invalid character ${quoteGoChar(text, at + 1)} in string escape code`);
         out += char;
         at += 2;
       }
@@ -298,7 +298,7 @@ export class JsonReader {
 const controls: Readonly<Record<number, string>> = { ...goEscapes, 39: "\\'" };
 
 /** The first byte of a character, as Go quotes it. */
-function quoted(text: string, at: number): string {
+function quoteGoChar(text: string, at: number): string {
   const byte = Buffer.from(String.fromCodePoint(text.codePointAt(at) as number))[0] as number;
   if (controls[byte] !== undefined) return `'${controls[byte]}'`;
   return byte < 0x20 || byte === 0x7f ? `'\\x${byte.toString(16).padStart(2, '0')}'` : `'${String.fromCharCode(byte)}'`;

@@ -4,7 +4,7 @@
  */
 import { Session } from 'node:inspector/promises';
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http.ts';
-import { plainText, refuseMethod, respond, respondText } from '../../wire/http-answers.ts';
+import { plainTextContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-answers.ts';
 
 const root = '/debug/pprof/';
 /** Default duration of a profile, seconds. */
@@ -17,7 +17,7 @@ const heapSampleBytes = 32 * 1024;
 const cpuSampleMicros = 1000;
 
 /** Go's profiles that do not exist here, with the reason. */
-const foreign: Readonly<Record<string, string>> = {
+const unsupportedProfiles: Readonly<Record<string, string>> = {
   symbol: 'profiles of V8 carry their names',
   trace: 'V8 has no execution trace; see profile',
   threadcreate: 'the member is one event loop and a few named threads',
@@ -27,19 +27,19 @@ const foreign: Readonly<Record<string, string>> = {
 
 const noSniffing = { 'x-content-type-options': 'nosniff' };
 
-export interface ProfilesOptions {
+export interface PprofOptions {
   readonly argv: readonly string[];
   readonly log: { readonly level: () => string; readonly setLevel: (level: string) => boolean };
 }
 
-export function profiles({ argv, log }: ProfilesOptions): HttpHandler {
+export function createPprofHandler({ argv, log }: PprofOptions): HttpHandler {
   let busy = false;
   /** Takes one profile at a time, since a second one would stop the first. */
-  const profile = (request: HttpRequest, response: HttpResponse, file: string, fallback: number, take: Take): void => {
+  const profile = (request: HttpRequest, response: HttpResponse, file: string, fallback: number, take: ProfileRecorder): void => {
     const asked = new URLSearchParams(request.path.split('?')[1] ?? '').get('seconds');
     const seconds = asked === null ? fallback : Number(asked);
-    if (!(seconds > 0 && seconds <= secondsMax)) return respondText(response, 400, `seconds must be above 0 and at most ${secondsMax}`);
-    if (busy) return respondText(response, 503, 'another profile is being taken');
+    if (!(seconds > 0 && seconds <= secondsMax)) return sendTextResponse(response, 400, `seconds must be above 0 and at most ${secondsMax}`);
+    if (busy) return sendTextResponse(response, 503, 'another profile is being taken');
     busy = true;
     const session = new Session();
     const over = new AbortController();
@@ -48,9 +48,9 @@ export function profiles({ argv, log }: ProfilesOptions): HttpHandler {
     take(session, () => pause(seconds, over.signal))
       .then(
         (json) => {
-          respond(response, 200, 'application/json', json, { 'content-disposition': `attachment; filename="${file}"`, ...noSniffing });
+          sendHttpResponse(response, 200, 'application/json', json, { 'content-disposition': `attachment; filename="${file}"`, ...noSniffing });
         },
-        (error: unknown) => respondText(response, 500, error instanceof Error ? error.message : String(error)),
+        (error: unknown) => sendTextResponse(response, 500, error instanceof Error ? error.message : String(error)),
       )
       .finally(() => {
         session.disconnect();
@@ -59,30 +59,30 @@ export function profiles({ argv, log }: ProfilesOptions): HttpHandler {
   };
   return (request, response) => {
     const path = request.path.split('?')[0] ?? '';
-    if (path === '/debug/log/level') return logLevel(log, request, response);
+    if (path === '/debug/log/level') return serveLogLevel(log, request, response);
     const kind = path.slice(root.length);
-    if (refuseMethod(request, response)) return;
+    if (rejectDisallowedMethod(request, response)) return;
     switch (kind) {
       case '':
-        return respond(response, 200, 'text/html; charset=utf-8', indexPage, noSniffing);
+        return sendHttpResponse(response, 200, 'text/html; charset=utf-8', indexPage, noSniffing);
       case 'cmdline':
-        return respond(response, 200, plainText, argv.join('\0'), noSniffing);
+        return sendHttpResponse(response, 200, plainTextContentType, argv.join('\0'), noSniffing);
       case 'profile':
         return profile(request, response, 'tsetcd.cpuprofile', cpuSecondsDefault, cpuProfile);
       case 'heap':
       case 'allocs':
         return profile(request, response, 'tsetcd.heapprofile', heapSecondsDefault, heapProfile);
       case 'goroutine':
-        return respondText(response, 200, process.getActiveResourcesInfo().join('\n'));
+        return sendTextResponse(response, 200, process.getActiveResourcesInfo().join('\n'));
     }
-    const why = foreign[kind];
-    respondText(response, 404, why === undefined ? 'Unknown profile' : `no ${kind} profile in Node: ${why}`);
+    const why = unsupportedProfiles[kind];
+    sendTextResponse(response, 404, why === undefined ? 'Unknown profile' : `no ${kind} profile in Node: ${why}`);
   };
 }
 
-type Take = (session: Session, wait: () => Promise<void>) => Promise<string>;
+type ProfileRecorder = (session: Session, wait: () => Promise<void>) => Promise<string>;
 
-const cpuProfile: Take = async (session, wait) => {
+const cpuProfile: ProfileRecorder = async (session, wait) => {
   await session.post('Profiler.enable');
   await session.post('Profiler.setSamplingInterval', { interval: cpuSampleMicros });
   await session.post('Profiler.start');
@@ -94,7 +94,7 @@ const cpuProfile: Take = async (session, wait) => {
  * Records what was allocated during that time and is still in use. A snapshot of the whole heap
  * would block the member for seconds.
  */
-const heapProfile: Take = async (session, wait) => {
+const heapProfile: ProfileRecorder = async (session, wait) => {
   await session.post('HeapProfiler.enable');
   await session.post('HeapProfiler.startSampling', { samplingInterval: heapSampleBytes });
   await wait();
@@ -114,8 +114,8 @@ function pause(seconds: number, over: AbortSignal): Promise<void> {
 /**
  * GET returns the log level, PUT or POST `{"level":"debug"}` changes it, as with zap's own handler.
  */
-function logLevel(log: ProfilesOptions['log'], request: HttpRequest, response: HttpResponse): void {
-  const answer = (status: number, value: object): void => respond(response, status, 'application/json', `${JSON.stringify(value)}\n`);
+function serveLogLevel(log: PprofOptions['log'], request: HttpRequest, response: HttpResponse): void {
+  const answer = (status: number, value: object): void => sendHttpResponse(response, status, 'application/json', `${JSON.stringify(value)}\n`);
   if (request.method === 'GET') return answer(200, { level: log.level() });
   if (request.method !== 'PUT' && request.method !== 'POST') return answer(405, { error: 'only GET, PUT and POST are supported' });
   let body = '';

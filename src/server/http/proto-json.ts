@@ -5,7 +5,7 @@
  */
 import { enumValues, messageFields, type FieldRow } from '../../api/gen/schema.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import { JsonError, placeOf, type JsonNode } from './json-reader.ts';
+import { JsonError, formatJsonPosition, type JsonNode } from './json-reader.ts';
 
 type Message = Record<string, unknown>;
 
@@ -18,7 +18,7 @@ const shapes = new Map<string, MessageShape>();
 
 const jsonName = (wireName: string): string => wireName.replace(/_+([a-zA-Z0-9])/g, (_, c: string) => c.toUpperCase());
 
-function shapeOf(typeName: string): MessageShape {
+function getMessageShape(typeName: string): MessageShape {
   let shape = shapes.get(typeName);
   if (shape === undefined) {
     const rows = messageFields[typeName] ?? [];
@@ -46,9 +46,9 @@ function enumNameOf(typeName: string, value: number): string | undefined {
 /** A message as compact JSON. */
 export function messageToJson(typeName: string, message: object): string {
   let out = '{';
-  for (const row of shapeOf(typeName).rows) {
+  for (const row of getMessageShape(typeName).rows) {
     const value = (message as Message)[row[2]];
-    if (isLeftOut(row, value)) continue;
+    if (isOmitted(row, value)) continue;
     const text = row[5] === 1 ? `[${(value as readonly unknown[]).map((v) => valueToJson(row, v)).join(',')}]` : valueToJson(row, value);
     out += `${out.length === 1 ? '' : ','}"${row[1]}":${text}`;
   }
@@ -56,21 +56,21 @@ export function messageToJson(typeName: string, message: object): string {
 }
 
 /** Like `messageToJson`, but in pieces, so that a long list never becomes one string. */
-export function* jsonPieces(typeName: string, message: object): Generator<string, void, undefined> {
+export function* messageToJsonChunks(typeName: string, message: object): Generator<string, void, undefined> {
   let before = '{';
-  for (const row of shapeOf(typeName).rows) {
+  for (const row of getMessageShape(typeName).rows) {
     const value = (message as Message)[row[2]];
-    if (isLeftOut(row, value)) continue;
+    if (isOmitted(row, value)) continue;
     yield `${before}"${row[1]}":`;
     before = ',';
     if (row[5] !== 1) {
-      yield* valuePieces(row, value);
+      yield* valueToJsonChunks(row, value);
       continue;
     }
     let separator = '[';
     for (const v of value as readonly unknown[]) {
       yield separator;
-      yield* valuePieces(row, v);
+      yield* valueToJsonChunks(row, v);
       separator = ',';
     }
     yield ']';
@@ -78,26 +78,26 @@ export function* jsonPieces(typeName: string, message: object): Generator<string
   yield before === '{' ? '{}' : '}';
 }
 
-function* valuePieces(row: FieldRow, value: unknown): Generator<string, void, undefined> {
-  if (row[3] === 'message' && holdsLists(row[4])) yield* jsonPieces(row[4], value as object);
+function* valueToJsonChunks(row: FieldRow, value: unknown): Generator<string, void, undefined> {
+  if (row[3] === 'message' && hasRepeatedFields(row[4])) yield* messageToJsonChunks(row[4], value as object);
   else yield valueToJson(row, value);
 }
 
 const listTypes = new Map<string, boolean>();
 
 /** Whether a message type contains a list, directly or in a nested message. */
-function holdsLists(typeName: string): boolean {
+function hasRepeatedFields(typeName: string): boolean {
   let known = listTypes.get(typeName);
   if (known === undefined) {
     // Set first, since a recursive type asks for itself.
     listTypes.set(typeName, false);
-    known = shapeOf(typeName).rows.some((row) => row[5] === 1 || (row[3] === 'message' && holdsLists(row[4])));
+    known = getMessageShape(typeName).rows.some((row) => row[5] === 1 || (row[3] === 'message' && hasRepeatedFields(row[4])));
     listTypes.set(typeName, known);
   }
   return known;
 }
 
-function isLeftOut(row: FieldRow, value: unknown): boolean {
+function isOmitted(row: FieldRow, value: unknown): boolean {
   if (value === undefined) return true;
   return row[5] === 1 ? (value as readonly unknown[]).length === 0 : row[6] === '' && isDefault(row, value);
 }
@@ -142,14 +142,14 @@ function valueToJson([, , , kind, typeName]: FieldRow, value: unknown): string {
 /** Reads one message. @throws JsonError with protobuf's messages, where these are stable */
 export function messageFromJson(typeName: string, node: JsonNode, text: string): Message {
   if (node.kind !== 'object') throw unexpectedToken(node, text);
-  const { byName } = shapeOf(typeName);
+  const { byName } = getMessageShape(typeName);
   const out: Message = {};
   const seen = new Set<FieldRow>();
   const oneofs = new Set<string>();
   for (const { name, at, value } of node.entries) {
     const row = byName.get(name);
     if (row === undefined) continue;
-    if (seen.has(row)) throw new JsonError(`proto: ${placeOf(text, at)}: duplicate field ${JSON.stringify(name)}`, at);
+    if (seen.has(row)) throw new JsonError(`proto: ${formatJsonPosition(text, at)}: duplicate field ${JSON.stringify(name)}`, at);
     seen.add(row);
     // null means that the field is absent.
     if (value.kind === 'null') continue;
@@ -157,7 +157,7 @@ export function messageFromJson(typeName: string, node: JsonNode, text: string):
     if (oneof !== '') {
       if (oneofs.has(oneof))
         throw new JsonError(
-          `proto: ${placeOf(text, at)}: error parsing ${JSON.stringify(name)}, oneof ${typeName}.${oneof} is already set`,
+          `proto: ${formatJsonPosition(text, at)}: error parsing ${JSON.stringify(name)}, oneof ${typeName}.${oneof} is already set`,
           at,
         );
       oneofs.add(oneof);
@@ -187,46 +187,46 @@ function tokenOf(node: JsonNode, text: string): string {
   }
 }
 
-function invalid([, wireName, , kind]: FieldRow, node: JsonNode, text: string): JsonError {
+function invalidValueError([, wireName, , kind]: FieldRow, node: JsonNode, text: string): JsonError {
   const type = kind === 'bigInt64' ? 'int64' : kind === 'bigUint64' ? 'uint64' : kind;
   return new JsonError(
-    `proto: ${placeOf(text, node.at)}: invalid value for ${type} field ${jsonName(wireName)}: ${tokenOf(node, text)}`,
+    `proto: ${formatJsonPosition(text, node.at)}: invalid value for ${type} field ${jsonName(wireName)}: ${tokenOf(node, text)}`,
     node.at,
   );
 }
 
 function unexpectedToken(node: JsonNode, text: string): JsonError {
-  return new JsonError(`proto: syntax error ${placeOf(text, node.at)}: unexpected token ${tokenOf(node, text)}`, node.at);
+  return new JsonError(`proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token ${tokenOf(node, text)}`, node.at);
 }
 
 /** Undefined for an enum name that the schema does not have. */
 function valueFromJson(row: FieldRow, node: JsonNode, text: string): unknown {
   const [, , , kind, typeName] = row;
-  if (node.kind === 'null') throw new JsonError(`proto: syntax error ${placeOf(text, node.at)}: unexpected token null`, node.at);
+  if (node.kind === 'null') throw new JsonError(`proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token null`, node.at);
   switch (kind) {
     case 'message':
       return messageFromJson(typeName, node, text);
     case 'bool':
       if (node.kind === 'true' || node.kind === 'false') return node.kind === 'true';
-      throw invalid(row, node, text);
+      throw invalidValueError(row, node, text);
     case 'string':
-      if (node.kind !== 'string') throw invalid(row, node, text);
+      if (node.kind !== 'string') throw invalidValueError(row, node, text);
       return node.value;
     case 'bytes': {
       const bytes = node.kind === 'string' ? fromBase64(node.value) : undefined;
-      if (bytes === undefined) throw invalid(row, node, text);
+      if (bytes === undefined) throw invalidValueError(row, node, text);
       return bytes;
     }
     case 'enum': {
       if (node.kind === 'string') return enumValues[typeName]?.[node.value];
-      const n = wholeNumber(node);
-      if (node.kind !== 'number' || n === undefined || n < -(2n ** 31n) || n >= 2n ** 31n) throw invalid(row, node, text);
+      const n = parseJsonInteger(node);
+      if (node.kind !== 'number' || n === undefined || n < -(2n ** 31n) || n >= 2n ** 31n) throw invalidValueError(row, node, text);
       return Number(n);
     }
     default: {
-      const n = wholeNumber(node);
+      const n = parseJsonInteger(node);
       const [min, max] = ranges[kind];
-      if (n === undefined || n < min || n > max) throw invalid(row, node, text);
+      if (n === undefined || n < min || n > max) throw invalidValueError(row, node, text);
       if (kind === 'bigInt64' || kind === 'bigUint64') return n;
       // Limited to exact numbers, as when they arrive in protobuf.
       return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(n)));
@@ -251,7 +251,7 @@ const digitsMax = 40;
  * Reads an integer from a number or a string. Fractions and exponents are accepted if the value is
  * an integer.
  */
-function wholeNumber(node: JsonNode): bigint | undefined {
+function parseJsonInteger(node: JsonNode): bigint | undefined {
   const text = node.kind === 'number' ? node.raw : node.kind === 'string' ? node.value : '';
   const m = numberText.exec(text);
   if (m === null) return undefined;

@@ -2,13 +2,13 @@
 import { constants, gzip } from 'node:zlib';
 import { errors, type Status } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
-import { type HttpHandler, type HttpRequest, type HttpResponse, unescaped } from '../../wire/http.ts';
+import { type HttpHandler, type HttpRequest, type HttpResponse, percentDecodePath } from '../../wire/http.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { plainText, prometheusText, refuseMethod, respond, respondText } from '../../wire/http-answers.ts';
-import { versionJson } from '../membership/member-json.ts';
+import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-answers.ts';
+import { formatVersionResponse } from '../membership/member-json.ts';
 import type { HealthPages } from './health.ts';
 
-export interface RoutesOptions {
+export interface HttpRoutesOptions {
   readonly member: MemberFacade;
   readonly serverVersion: string;
   readonly health: HealthPages;
@@ -29,21 +29,21 @@ export interface RoutesOptions {
 }
 
 /** Handles HTTP requests on the client port. */
-export function clientRoutes(options: RoutesOptions): HttpHandler {
+export function createClientHttpHandler(options: HttpRoutesOptions): HttpHandler {
   const { cors, hostWhitelist, health, log } = options;
   const anyOrigin = cors.includes('*');
   const gatewayPath = options.gateway === undefined ? undefined : '/v3';
   const anyHost = hostWhitelist.includes('*');
   return (request, raw) => {
-    if (refusedPath(request, raw)) return;
+    if (rejectInvalidPath(request, raw)) return;
     if (!request.secure && !anyHost && !hostAllowed(request.host, hostWhitelist)) {
       log.warn('rejecting HTTP request to prevent DNS rebinding attacks', { host: request.host });
-      respond(raw, 421, plainText, unknownHost);
+      sendHttpResponse(raw, 421, plainTextContentType, unknownHost);
       return;
     }
-    if (foreignOrigin(request, cors)) {
+    if (isDisallowedOrigin(request, cors)) {
       log.warn('rejecting HTTP request from a foreign origin', { origin: request.headers.get('origin') ?? '' });
-      respond(raw, 403, plainText, '403 origin not allowed\n');
+      sendHttpResponse(raw, 403, plainTextContentType, '403 origin not allowed\n');
       return;
     }
     const response = withHeaders(raw, corsHeaders(request, cors, anyOrigin));
@@ -52,21 +52,21 @@ export function clientRoutes(options: RoutesOptions): HttpHandler {
       response.end();
       return;
     }
-    if (redirected(request, response, gatewayPath)) return;
-    const { path, query } = split(request.path);
+    if (redirectToCleanPath(request, response, gatewayPath)) return;
+    const { path, query } = parseRequestTarget(request.path);
     if (health.serve(path, query, request, response)) return;
     switch (path) {
       case '/metrics':
         serveMetrics(options, request, response);
         return;
       case '/version':
-        if (!refuseMethod(request, response)) respond(response, 200, 'application/json', versionJson(options));
+        if (!rejectDisallowedMethod(request, response)) sendHttpResponse(response, 200, 'application/json', formatVersionResponse(options));
         return;
       case '/revision':
-        if (!refuseMethod(request, response)) serveRevision(options, query, response);
+        if (!rejectDisallowedMethod(request, response)) serveRevision(options, query, response);
         return;
       case '/debug/vars':
-        if (!refuseMethod(request, response)) respond(response, 200, 'application/json; charset=utf-8', debugVars(options));
+        if (!rejectDisallowedMethod(request, response)) sendHttpResponse(response, 200, 'application/json; charset=utf-8', debugVars(options));
         return;
     }
     if (options.gateway !== undefined && (path.startsWith('/v3/') || path.startsWith('/v3beta/'))) {
@@ -82,10 +82,10 @@ export function clientRoutes(options: RoutesOptions): HttpHandler {
 }
 
 /** Handles HTTP requests on a metrics port, which serves only metrics and health checks. */
-export function metricsRoutes(options: RoutesOptions): HttpHandler {
+export function createMetricsHttpHandler(options: HttpRoutesOptions): HttpHandler {
   return (request, response) => {
-    if (refusedPath(request, response) || redirected(request, response, undefined)) return;
-    const { path, query } = split(request.path);
+    if (rejectInvalidPath(request, response) || redirectToCleanPath(request, response, undefined)) return;
+    const { path, query } = parseRequestTarget(request.path);
     if (options.health.serve(path, query, request, response)) return;
     if (path === '/metrics') serveMetrics(options, request, response);
     else notFound(response);
@@ -93,9 +93,9 @@ export function metricsRoutes(options: RoutesOptions): HttpHandler {
 }
 
 /** Refuses a path that is not escaped properly, before anything else is looked at, as Go's server does. */
-function refusedPath(request: HttpRequest, response: HttpResponse): boolean {
-  if (!/%(?![0-9a-fA-F]{2})/.test(cut(request.path).path)) return false;
-  respond(response, 400, plainText, '400 Bad Request', { connection: 'close' });
+function rejectInvalidPath(request: HttpRequest, response: HttpResponse): boolean {
+  if (!/%(?![0-9a-fA-F]{2})/.test(splitRawTarget(request.path).path)) return false;
+  sendHttpResponse(response, 400, plainTextContentType, '400 Bad Request', { connection: 'close' });
   return true;
 }
 
@@ -103,13 +103,13 @@ function refusedPath(request: HttpRequest, response: HttpResponse): boolean {
  * Redirects as Go's router does: from a folder's path to the one with a slash, and from unclean
  * paths (`//`, `.`, `..`) to clean ones. `folder`: a path that has others below it.
  */
-function redirected(request: HttpRequest, response: HttpResponse, folder: string | undefined): boolean {
-  const { path, rest } = cut(request.path);
+function redirectToCleanPath(request: HttpRequest, response: HttpResponse, folder: string | undefined): boolean {
+  const { path, rest } = splitRawTarget(request.path);
   if (path !== folder && !/\/\/|\/\.\.?(?:\/|$)/.test(path)) return false;
   const location = (path === folder ? `${path}/` : cleanPath(path)) + rest;
   const page = request.method === 'GET' || request.method === 'HEAD';
   response.head(307, { ...(page ? { 'content-type': 'text/html; charset=utf-8' } : {}), location });
-  response.end(request.method === 'GET' ? `<a href="${htmlText(location)}">Temporary Redirect</a>.\n\n` : '');
+  response.end(request.method === 'GET' ? `<a href="${escapeHtml(location)}">Temporary Redirect</a>.\n\n` : '');
   return true;
 }
 
@@ -124,21 +124,21 @@ function cleanPath(path: string): string {
   return clean !== '/' && path.endsWith('/') ? `${clean}/` : clean;
 }
 
-const htmlText = (text: string): string =>
+const escapeHtml = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&#34;').replaceAll("'", '&#39;');
 
-function serveMetrics(options: RoutesOptions, request: HttpRequest, response: HttpResponse): void {
+function serveMetrics(options: HttpRoutesOptions, request: HttpRequest, response: HttpResponse): void {
   const text = options.metrics();
-  const plain = (): void => respond(response, 200, prometheusText, text);
-  if (!takesGzip(request.headers.get('accept-encoding') ?? '')) return plain();
+  const plain = (): void => sendHttpResponse(response, 200, prometheusContentType, text);
+  if (!acceptsGzip(request.headers.get('accept-encoding') ?? '')) return plain();
   gzip(text, { level: constants.Z_BEST_SPEED }, (error, zipped) => {
     if (error !== null) return plain();
-    respond(response, 200, prometheusText, zipped, { 'content-encoding': 'gzip' });
+    sendHttpResponse(response, 200, prometheusContentType, zipped, { 'content-encoding': 'gzip' });
   });
 }
 
 /** Whether `Accept-Encoding` allows gzip; `gzip;q=0` does not. */
-function takesGzip(accepted: string): boolean {
+function acceptsGzip(accepted: string): boolean {
   return accepted.split(',').some((one) => /^\s*gzip\s*(;(?!\s*q=0(\.0*)?\s*$).*)?$/i.test(one));
 }
 
@@ -146,10 +146,10 @@ function takesGzip(accepted: string): boolean {
  * A member that was paused or cut off does not know what the others have written since. So it answers
  * only after it has caught up with them.
  */
-function serveRevision({ member, revisionAt }: RoutesOptions, query: URLSearchParams, response: HttpResponse): void {
+function serveRevision({ member, revisionAt }: HttpRoutesOptions, query: URLSearchParams, response: HttpResponse): void {
   const now = revisionAt?.(query);
   if (revisionAt === undefined || now === undefined) {
-    respond(response, 400, plainText, 'ask for ?ago=SECONDS or ?at=SECONDS since 1970\n');
+    sendHttpResponse(response, 400, plainTextContentType, 'ask for ?ago=SECONDS or ?at=SECONDS since 1970\n');
     return;
   }
   const ago = Number(query.get('ago'));
@@ -158,21 +158,21 @@ function serveRevision({ member, revisionAt }: RoutesOptions, query: URLSearchPa
     if (error === errors.leaderChanged) return member.linearizableRead(answer);
     if (error !== undefined) {
       const refusal = { ...(JSON.parse(now) as object), revision: 0, inDoubt: true, isBehind: true };
-      return respond(response, 200, 'application/json', `${JSON.stringify(refusal)}\n`);
+      return sendHttpResponse(response, 200, 'application/json', `${JSON.stringify(refusal)}\n`);
     }
     // The time is counted from the question on. Revisions have times in seconds.
     if (query.has('ago')) query.set('ago', String(ago + Math.floor((member.clock.mono() - askedMs) / 1000)));
-    respond(response, 200, 'application/json', revisionAt(query) ?? now);
+    sendHttpResponse(response, 200, 'application/json', revisionAt(query) ?? now);
   };
   member.linearizableRead(answer);
 }
 
 function notFound(response: HttpResponse): void {
-  respondText(response, 404, '404 page not found');
+  sendTextResponse(response, 404, '404 page not found');
 }
 
 /** The parts of Go's expvar page that other programs read. */
-function debugVars({ member, argv, vars: more }: RoutesOptions): string {
+function debugVars({ member, argv, vars: more }: HttpRoutesOptions): string {
   const status = member.raftStatus();
   const hex = (id: bigint): string => id.toString(16);
   const states = ['StateFollower', 'StateCandidate', 'StateLeader', 'StatePreCandidate'];
@@ -197,24 +197,24 @@ function debugVars({ member, argv, vars: more }: RoutesOptions): string {
 }
 
 /** Splits a target into its path and the query with question mark. */
-function cut(target: string): { readonly path: string; readonly rest: string } {
+function splitRawTarget(target: string): { readonly path: string; readonly rest: string } {
   const path = target.split('?')[0] ?? '';
   return { path, rest: target.slice(path.length) };
 }
 
-function split(target: string): { readonly path: string; readonly query: URLSearchParams } {
-  const { path, rest } = cut(target);
-  return { path: unescaped(path), query: new URLSearchParams(rest) };
+function parseRequestTarget(target: string): { readonly path: string; readonly query: URLSearchParams } {
+  const { path, rest } = splitRawTarget(target);
+  return { path: percentDecodePath(path), query: new URLSearchParams(rest) };
 }
 
 /**
  * Whether this request may become a WebSocket, by the same rules as for other requests that a
  * foreign page may have caused.
  */
-export function mayUpgrade(request: HttpRequest, options: Pick<RoutesOptions, 'cors' | 'hostWhitelist' | 'log'>): boolean {
+export function mayUpgradeToWebSocket(request: HttpRequest, options: Pick<HttpRoutesOptions, 'cors' | 'hostWhitelist' | 'log'>): boolean {
   const { cors, hostWhitelist, log } = options;
   const host = request.secure || hostWhitelist.includes('*') || hostAllowed(request.host, hostWhitelist);
-  if (host && !foreignOrigin(request, cors)) return true;
+  if (host && !isDisallowedOrigin(request, cors)) return true;
   log.warn('rejecting WebSocket request', { host: request.host, origin: request.headers.get('origin') ?? '' });
   return false;
 }
@@ -223,7 +223,7 @@ export function mayUpgrade(request: HttpRequest, options: Pick<RoutesOptions, 'c
  * Whether a browser sent the request for a page of another origin that --cors does not allow.
  * Requests without Origin do not come from such pages; this server's own origin is allowed.
  */
-function foreignOrigin(request: HttpRequest, cors: readonly string[]): boolean {
+function isDisallowedOrigin(request: HttpRequest, cors: readonly string[]): boolean {
   const origin = request.headers.get('origin');
   if (origin === undefined || cors.includes('*')) return false;
   const from = withPort(origin);

@@ -2,14 +2,14 @@
  * A binary heap of leases, ordered by the time at which each has to be checked. Each item stores
  * its index, so it can be moved or removed in O(log n).
  */
-export interface HeapItem {
+export interface LeaseHeapItem {
   /** Milliseconds on the monotonic clock. Change it only through `LeaseHeap.set`. */
   wakeAt: number;
   /** Index in the heap; −1 when it is not in the heap. */
   heapIndex: number;
 }
 
-export class LeaseHeap<T extends HeapItem> {
+export class LeaseHeap<T extends LeaseHeapItem> {
   readonly #items: T[] = [];
 
   /** The item that is due first. */
@@ -23,10 +23,10 @@ export class LeaseHeap<T extends HeapItem> {
     if (item.heapIndex < 0) {
       item.heapIndex = this.#items.length;
       this.#items.push(item);
-      this.#up(item);
+      this.#siftUp(item);
     } else {
-      this.#up(item);
-      this.#down(item);
+      this.#siftUp(item);
+      this.#siftDown(item);
     }
   }
 
@@ -38,11 +38,11 @@ export class LeaseHeap<T extends HeapItem> {
     if (last === item) return;
     this.#items[at] = last;
     last.heapIndex = at;
-    this.#up(last);
-    this.#down(last);
+    this.#siftUp(last);
+    this.#siftDown(last);
   }
 
-  #up(item: T): void {
+  #siftUp(item: T): void {
     const items = this.#items;
     let at = item.heapIndex;
     while (at > 0) {
@@ -57,7 +57,7 @@ export class LeaseHeap<T extends HeapItem> {
     item.heapIndex = at;
   }
 
-  #down(item: T): void {
+  #siftDown(item: T): void {
     const items = this.#items;
     const n = items.length;
     let at = item.heapIndex;

@@ -5,7 +5,7 @@
  * It uses a merge sort that begins with short runs. Leases that are already in order, such as those
  * granted one after the other with the same TTL, are only copied.
  */
-import type { Work } from '../../base/turns.ts';
+import type { CooperativeTask } from '../../base/turns.ts';
 
 export interface ListedLease {
   /** Increases from lease to lease, in the order of the map. */
@@ -16,11 +16,11 @@ export interface ListedLease {
 }
 
 /** Number of leases between two pauses: some 0.1 ms. */
-const perStep = 2048;
+const leasesPerStep = 2048;
 /** Length of the runs that are sorted by insertion. */
 const runLength = 16;
 
-export class LeaseList<T extends ListedLease> {
+export class SortedLeaseLister<T extends ListedLease> {
   readonly #leases: Iterator<T>;
   readonly #lastNumber: number;
   readonly #current: (lease: T) => T;
@@ -47,13 +47,13 @@ export class LeaseList<T extends ListedLease> {
     if (lease.number > this.#reached && lease.number <= this.#lastNumber) this.#take(lease);
   }
 
-  *steps(done: (sorted: readonly T[]) => void): Work {
+  *steps(done: (sorted: readonly T[]) => void): CooperativeTask {
     for (let n = 1; ; n++) {
       const { value: lease, done: atEnd } = this.#leases.next() as IteratorResult<T, undefined>;
       if (atEnd === true || lease.number > this.#lastNumber) break;
       this.#reached = lease.number;
       this.#take(lease);
-      if (n % perStep === 0) yield;
+      if (n % leasesPerStep === 0) yield;
     }
     this.#reached = Infinity;
     const found = this.#found;
@@ -66,7 +66,7 @@ export class LeaseList<T extends ListedLease> {
     const sorted: T[] = [];
     for (let i = 0; i < order.length; i++) {
       sorted.push(found[order[i] as number] as T);
-      if (i % perStep === perStep - 1) yield;
+      if (i % leasesPerStep === leasesPerStep - 1) yield;
     }
     done(sorted);
   }
@@ -87,7 +87,7 @@ function* mergeSort(count: number, isBehind: (a: number, b: number) => boolean):
     let at = i;
     for (; at % runLength !== 0 && isBehind(from[at - 1] as number, i); at--) from[at] = from[at - 1] as number;
     from[at] = i;
-    if (i % perStep === perStep - 1) yield;
+    if (i % leasesPerStep === leasesPerStep - 1) yield;
   }
   for (let length = runLength; length < count; length *= 2) {
     for (let start = 0; start < count; start += 2 * length) {
@@ -95,13 +95,13 @@ function* mergeSort(count: number, isBehind: (a: number, b: number) => boolean):
       const end = Math.min(middle + length, count);
       if (middle === end || !isBehind(from[middle - 1] as number, from[middle] as number)) {
         to.set(from.subarray(start, end), start);
-        if ((start / length) % perStep === 0 || end - start > perStep) yield;
+        if ((start / length) % leasesPerStep === 0 || end - start > leasesPerStep) yield;
         continue;
       }
       for (let left = start, right = middle, at = start; at < end; at++) {
         const takesRight = left === middle || (right < end && isBehind(from[left] as number, from[right] as number));
         to[at] = from[takesRight ? right++ : left++] as number;
-        if (at % perStep === perStep - 1) yield;
+        if (at % leasesPerStep === leasesPerStep - 1) yield;
       }
     }
     [from, to] = [to, from];

@@ -16,19 +16,19 @@
  */
 import { type Status, errors } from '../../api/status.ts';
 import { Lease as LeaseCodec } from '../../api/gen/leasepb.ts';
-import { Reader } from '../../api/proto-io.ts';
+import { ProtoReader } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
-import { Turns, type Work } from '../../base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
 import type { Backend } from '../../store/backend.ts';
-import { LeaseHeap, type HeapItem } from './lease-heap.ts';
-import { LeaseList } from './lease-list.ts';
-import { TakeOver } from './take-over.ts';
+import { LeaseHeap, type LeaseHeapItem } from './lease-heap.ts';
+import { SortedLeaseLister } from './lease-list.ts';
+import { LeaseExpiryScheduler } from './take-over.ts';
 
 /** Seconds; a longer grant is refused. */
 export const leaseTtlMax = 9_000_000_000;
 /** If an expired lease still exists this long after `due` returned it, `due` returns it again. */
-export const revokeRetryMs = 3000;
+export const leaseRevokeRetryMs = 3000;
 /** Time that a new leader takes in one turn to assign ends to leases, in ms. */
 const takeOverSliceMs = 2;
 const takeOverStep = 256;
@@ -63,11 +63,11 @@ export function minLeaseTtl(electionMs: number, heartbeatMs: number): number {
   return Math.ceil((Math.floor((3 * electionTicks) / 2) * heartbeatMs) / 1000);
 }
 
-interface Checkpoint extends HeapItem {
-  readonly lease: HeldLease;
+interface Checkpoint extends LeaseHeapItem {
+  readonly lease: LeaseState;
 }
 
-class HeldLease implements Lease, HeapItem {
+class LeaseState implements Lease, LeaseHeapItem {
   readonly id: bigint;
   readonly ttl: number;
   remainingTtl: number;
@@ -113,20 +113,20 @@ export class Lessor {
   readonly #minTtl: number;
   readonly #checkpointIntervalMs: number | undefined;
   readonly #persistCheckpoints: () => boolean;
-  readonly #turns: Turns;
+  readonly #turns: CooperativeScheduler;
   /** In the order of their numbers. */
-  #leases: Map<bigint, HeldLease>;
+  #leases: Map<bigint, LeaseState>;
   #lastNumber = 0;
   /** Lists of leases that are being created over several turns. */
-  readonly #lists = new Set<LeaseList<HeldLease>>();
-  #ends = new LeaseHeap<HeldLease>();
+  readonly #lists = new Set<SortedLeaseLister<LeaseState>>();
+  #expiries = new LeaseHeap<LeaseState>();
   #checkpoints = new LeaseHeap<Checkpoint>();
   /** Renewals of expired leases. They wait for the revoke, or for the end of this leadership. */
-  readonly #unsettled = new Map<bigint, (() => void)[]>();
+  readonly #revokeWaiters = new Map<bigint, (() => void)[]>();
   #turn = 0;
   #primary = false;
   /** Incremented when a leadership begins or ends. */
-  #reign = 1;
+  #leaderEpoch = 1;
   #promotedMs = 0;
   #extendMs = 0;
 
@@ -136,7 +136,7 @@ export class Lessor {
     this.#minTtl = options.minTtl;
     this.#checkpointIntervalMs = options.checkpointIntervalMs;
     this.#persistCheckpoints = options.persistCheckpoints ?? (() => true);
-    this.#turns = new Turns(options.clock);
+    this.#turns = new CooperativeScheduler(options.clock);
     this.#leases = new Map();
     // At the start, this runs without pauses, since nothing else runs yet.
     const work = this.#read(this.#leases);
@@ -160,7 +160,7 @@ export class Lessor {
     if (id === 0n) return { error: errors.leaseNotFound, lease: undefined };
     if (ttl > leaseTtlMax) return { error: errors.leaseTTLTooLarge, lease: undefined };
     if (this.#leases.has(id)) return { error: errors.leaseExist, lease: undefined };
-    const lease = new HeldLease(id, Math.max(ttl, this.#minTtl), 0, ++this.#lastNumber);
+    const lease = new LeaseState(id, Math.max(ttl, this.#minTtl), 0, ++this.#lastNumber);
     this.#leases.set(id, lease);
     this.#persist(lease);
     if (this.#primary) {
@@ -180,12 +180,12 @@ export class Lessor {
     for (const list of this.#lists) list.revoked(lease);
     this.#leases.delete(id);
     this.#current(lease);
-    this.#ends.remove(lease);
+    this.#expiries.remove(lease);
     // So a new leader that is still setting the ends of leases skips this one.
     lease.endsAt = -Infinity;
     if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
     this.#backend.delete('lease', leaseKey(id));
-    this.answerWaiting(id);
+    this.notifyRevokeWaiters(id);
     return undefined;
   }
 
@@ -215,7 +215,7 @@ export class Lessor {
    */
   renew(id: bigint): number | undefined {
     const lease = this.#leases.get(id);
-    if (!this.#primary || lease === undefined || this.#endOf(lease) <= this.#clock.mono()) return undefined;
+    if (!this.#primary || lease === undefined || this.#expiryTime(lease) <= this.#clock.mono()) return undefined;
     this.#refresh(lease, lease.ttl * 1000);
     this.#scheduleCheckpoint(lease);
     return lease.ttl;
@@ -223,24 +223,24 @@ export class Lessor {
 
   /**
    * Whether a lease has expired, but its revoke is not applied yet; only on the leader. A renewal
-   * then waits with `whenSettled`, and tries again.
+   * then waits with `whenRevokedOrDemoted`, and tries again.
    */
   isEnded(id: bigint): boolean {
     const lease = this.#leases.get(id);
-    return lease !== undefined && this.#endOf(lease) <= this.#clock.mono();
+    return lease !== undefined && this.#expiryTime(lease) <= this.#clock.mono();
   }
 
   /**
    * Runs `fn` when the lease is revoked, or when this member no longer leads; at once if that is
    * already so.
    */
-  whenSettled(id: bigint, fn: () => void): void {
+  whenRevokedOrDemoted(id: bigint, fn: () => void): void {
     if (!this.#primary || !this.#leases.has(id)) {
       fn();
       return;
     }
-    const waiting = this.#unsettled.get(id);
-    if (waiting === undefined) this.#unsettled.set(id, [fn]);
+    const waiting = this.#revokeWaiters.get(id);
+    if (waiting === undefined) this.#revokeWaiters.set(id, [fn]);
     else waiting.push(fn);
   }
 
@@ -248,7 +248,7 @@ export class Lessor {
   remaining(id: bigint): number | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
-    const end = this.#endOf(lease);
+    const end = this.#expiryTime(lease);
     // Cut towards zero, as Go does when a duration becomes an integer. `+ 0` turns −0 into 0.
     return end === Infinity ? foreverSeconds : Math.trunc((end - this.#clock.mono()) / 1000) + 0;
   }
@@ -263,7 +263,7 @@ export class Lessor {
    * later turn if there are very many.
    */
   list(done: (leases: readonly Lease[]) => void): void {
-    const list = new LeaseList(this.#leases, this.#lastNumber, (lease) => this.#current(lease));
+    const list = new SortedLeaseLister(this.#leases, this.#lastNumber, (lease) => this.#current(lease));
     this.#lists.add(list);
     this.#turns.run(
       list.steps((sorted) => {
@@ -278,20 +278,20 @@ export class Lessor {
    * unknown here (G-L-4).
    */
   promote(extendMs: number): void {
-    this.#beginReign(true);
+    this.#beginLeaderEpoch(true);
     this.#promotedMs = this.#clock.mono();
     this.#extendMs = extendMs;
-    const takeOver = new TakeOver(this.#leases, extendMs, (lease, ms) => {
+    const takeOver = new LeaseExpiryScheduler(this.#leases, extendMs, (lease, ms) => {
       // The lease was renewed or revoked meanwhile.
       if (this.#current(lease).endsAt !== Infinity) return;
       this.#refresh(lease, ms, this.#promotedMs);
       this.#scheduleCheckpoint(lease, this.#promotedMs);
     });
-    this.#takeOver(takeOver, this.#reign);
+    this.#takeOver(takeOver, this.#leaderEpoch);
   }
 
-  #takeOver(work: TakeOver<HeldLease>, reign: number): void {
-    if (reign !== this.#reign) return;
+  #takeOver(work: LeaseExpiryScheduler<LeaseState>, reign: number): void {
+    if (reign !== this.#leaderEpoch) return;
     const until = this.#clock.mono() + takeOverSliceMs;
     while (!work.advance(takeOverStep)) {
       if (this.#clock.mono() < until) continue;
@@ -301,21 +301,21 @@ export class Lessor {
   }
 
   demote(): void {
-    this.#beginReign(false);
-    for (const id of [...this.#unsettled.keys()]) this.answerWaiting(id);
+    this.#beginLeaderEpoch(false);
+    for (const id of [...this.#revokeWaiters.keys()]) this.notifyRevokeWaiters(id);
   }
 
-  #beginReign(primary: boolean): void {
+  #beginLeaderEpoch(primary: boolean): void {
     this.#primary = primary;
-    this.#reign++;
-    this.#ends = new LeaseHeap();
+    this.#leaderEpoch++;
+    this.#expiries = new LeaseHeap();
     this.#checkpoints = new LeaseHeap();
   }
 
   /** The lease, with the fields of an earlier leadership reset. */
-  #current(lease: HeldLease): HeldLease {
-    if (lease.reign === this.#reign) return lease;
-    lease.reign = this.#reign;
+  #current(lease: LeaseState): LeaseState {
+    if (lease.reign === this.#leaderEpoch) return lease;
+    lease.reign = this.#leaderEpoch;
     lease.endsAt = lease.wakeAt = Infinity;
     lease.heapIndex = -1;
     lease.checkpoint = undefined;
@@ -323,7 +323,7 @@ export class Lessor {
   }
 
   /** The time at which a lease expires; Infinity unless this member is the leader. */
-  #endOf(lease: HeldLease): number {
+  #expiryTime(lease: LeaseState): number {
     if (!this.#primary) return Infinity;
     const { endsAt } = this.#current(lease);
     return endsAt === Infinity ? this.#promotedMs + lease.owedTtl * 1000 + this.#extendMs : endsAt;
@@ -337,14 +337,14 @@ export class Lessor {
     const ids: bigint[] = [];
     const now = this.#clock.mono();
     while (ids.length < limit) {
-      const lease = this.#ends.peek();
+      const lease = this.#expiries.peek();
       if (lease === undefined || lease.wakeAt > now) break;
       if (lease.endsAt > now) {
         // The lease was renewed meanwhile.
-        this.#ends.set(lease, lease.endsAt);
+        this.#expiries.set(lease, lease.endsAt);
       } else {
         ids.push(lease.id);
-        this.#ends.set(lease, now + revokeRetryMs);
+        this.#expiries.set(lease, now + leaseRevokeRetryMs);
       }
     }
     return ids;
@@ -381,8 +381,8 @@ export class Lessor {
     this.#turns.run(this.#restore(done));
   }
 
-  *#restore(done: () => void): Work {
-    const leases = new Map<bigint, HeldLease>();
+  *#restore(done: () => void): CooperativeTask {
+    const leases = new Map<bigint, LeaseState>();
     yield* this.#read(leases);
     const wasPrimary = this.#primary;
     if (wasPrimary) this.demote();
@@ -391,12 +391,12 @@ export class Lessor {
     done();
   }
 
-  *#read(into: Map<bigint, HeldLease>): Work {
+  *#read(into: Map<bigint, LeaseState>): CooperativeTask {
     // Decoded by hand for speed: a store may contain hundreds of thousands, and the start waits for
     // them.
-    let reader = new Reader(emptyBytes);
+    let reader = new ProtoReader(emptyBytes);
     const take = (bytes: Uint8Array, from: number, to: number): void => {
-      if (reader.buf !== bytes) reader = new Reader(bytes);
+      if (reader.buf !== bytes) reader = new ProtoReader(bytes);
       reader.pos = from;
       let id = 0n;
       let ttl = 0;
@@ -408,7 +408,7 @@ export class Lessor {
         else if (tag === 24) remainingTtl = reader.int64();
         else reader.skip(tag);
       }
-      into.set(id, new HeldLease(id, Math.max(ttl, this.#minTtl), remainingTtl, ++this.#lastNumber));
+      into.set(id, new LeaseState(id, Math.max(ttl, this.#minTtl), remainingTtl, ++this.#lastNumber));
     };
     let from: Uint8Array | undefined = emptyBytes;
     for (;;) {
@@ -419,29 +419,29 @@ export class Lessor {
   }
 
   /** Sets the end to `ms` from now. */
-  #refresh(lease: HeldLease, ms: number, now = this.#clock.mono()): void {
+  #refresh(lease: LeaseState, ms: number, now = this.#clock.mono()): void {
     this.#current(lease);
     lease.endsAt = now + ms;
     lease.turn = ++this.#turn;
     // The heap item may be due before the lease's end, but never after it.
-    if (lease.heapIndex < 0 || lease.wakeAt > lease.endsAt) this.#ends.set(lease, lease.endsAt);
+    if (lease.heapIndex < 0 || lease.wakeAt > lease.endsAt) this.#expiries.set(lease, lease.endsAt);
   }
 
-  #scheduleCheckpoint(lease: HeldLease, now?: number): void {
+  #scheduleCheckpoint(lease: LeaseState, now?: number): void {
     const interval = this.#checkpointIntervalMs;
     if (interval === undefined || lease.owedTtl * 1000 <= interval || this.#current(lease).checkpoint !== undefined) return;
     lease.checkpoint = { lease, wakeAt: 0, heapIndex: -1 };
     this.#checkpoints.set(lease.checkpoint, (now ?? this.#clock.mono()) + interval);
   }
 
-  #persist(lease: HeldLease): void {
+  #persist(lease: LeaseState): void {
     this.#backend.put('lease', leaseKey(lease.id), LeaseCodec.encode({ ID: lease.id, TTL: lease.ttl, RemainingTTL: lease.remainingTtl }));
   }
 
-  answerWaiting(id: bigint): void {
-    const waiting = this.#unsettled.get(id);
+  notifyRevokeWaiters(id: bigint): void {
+    const waiting = this.#revokeWaiters.get(id);
     if (waiting === undefined) return;
-    this.#unsettled.delete(id);
+    this.#revokeWaiters.delete(id);
     for (const fn of waiting) fn();
   }
 }

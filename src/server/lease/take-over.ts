@@ -10,15 +10,15 @@
  */
 
 /** From this number of leases on, their ends are spread: as many as etcd revokes per second. */
-const spreadFrom = 1000;
+const spreadLeasesMin = 1000;
 /** Leases that may end in one second after spreading: three quarters of etcd's revoke rate. */
 const spreadPerSecond = 750;
 
-export class TakeOver<T extends { readonly owedTtl: number }> {
+export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
   readonly #extendMs: number;
   readonly #spreads: boolean;
   /** Called for each lease with its end, in ms after the start of the leadership. */
-  readonly #ends: (lease: T, ms: number) => void;
+  readonly #setExpiry: (lease: T, ms: number) => void;
   /** Leases that are not grouped yet. Some may be granted or revoked meanwhile. */
   readonly #unsorted: Iterator<T>;
   /** By TTL in seconds. */
@@ -37,14 +37,14 @@ export class TakeOver<T extends { readonly owedTtl: number }> {
 
   constructor(leases: ReadonlyMap<unknown, T>, extendMs: number, ends: (lease: T, ms: number) => void) {
     this.#extendMs = extendMs;
-    this.#spreads = leases.size >= spreadFrom;
-    this.#ends = ends;
+    this.#spreads = leases.size >= spreadLeasesMin;
+    this.#setExpiry = ends;
     this.#unsorted = leases.values();
   }
 
   /** Handles the next `count` leases. @returns true when all of them have an end */
   advance(count: number): boolean {
-    for (let n = 0; n < count; n++) if (!(this.#ttls === undefined ? this.#sortOne() : this.#endOne(this.#ttls))) return true;
+    for (let n = 0; n < count; n++) if (!(this.#ttls === undefined ? this.#sortOne() : this.#scheduleOne(this.#ttls))) return true;
     return false;
   }
 
@@ -61,7 +61,7 @@ export class TakeOver<T extends { readonly owedTtl: number }> {
   }
 
   /** @returns false when no lease is left */
-  #endOne(ttls: number[]): boolean {
+  #scheduleOne(ttls: number[]): boolean {
     while (this.#at === this.#group.length) {
       const ttl = ttls.pop();
       if (ttl === undefined) return false;
@@ -71,7 +71,7 @@ export class TakeOver<T extends { readonly owedTtl: number }> {
       this.#ttl = ttl;
     }
     const ms = this.#ttl * 1000 + this.#extendMs;
-    this.#ends(this.#group[this.#at++] as T, this.#spreads ? ms + this.#delay(ms) : ms);
+    this.#setExpiry(this.#group[this.#at++] as T, this.#spreads ? ms + this.#delay(ms) : ms);
     return true;
   }
   /** TTL of every lease in the group, in seconds. */

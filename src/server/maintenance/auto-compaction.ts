@@ -9,7 +9,7 @@ import { formatDuration } from '../../base/duration.ts';
 import type { Clock } from '../../base/clock.ts';
 import { errors } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
-import { onComplete } from '../consensus/proposals.ts';
+import { completionFromCallback } from '../consensus/proposals.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 
 const hourMs = 3_600_000;
@@ -17,19 +17,19 @@ const hourMs = 3_600_000;
 const samplesPerInterval = 10;
 const revisionIntervalMs = 5 * 60_000;
 
-export interface AutoCompaction {
+export interface AutoCompactor {
   /** The newest revision that may be compacted now; 0 when there is none. */
   allowedRevision(): number;
   stop(): void;
 }
 
-export function startAutoCompaction(member: MemberFacade, log: Log): AutoCompaction {
+export function startAutoCompaction(member: MemberFacade, log: Log): AutoCompactor {
   const { autoCompactionMode: mode, autoCompactionRetentionValue: retention } = member.config;
   if (mode === '' || retention <= 0) return { allowedRevision: () => 0, stop() {} };
   return mode === 'periodic' ? startPeriodic(member, log, retention) : startRevision(member, log, retention);
 }
 
-function startPeriodic(member: MemberFacade, log: Log, periodMs: number): AutoCompaction {
+function startPeriodic(member: MemberFacade, log: Log, periodMs: number): AutoCompactor {
   const { clock } = member;
   const intervalMs = Math.min(periodMs, hourMs);
   const sampleMs = intervalMs / samplesPerInterval;
@@ -79,7 +79,7 @@ function startPeriodic(member: MemberFacade, log: Log, periodMs: number): AutoCo
   return { allowedRevision: () => allowed, stop: () => timer.cancel() };
 }
 
-function startRevision(member: MemberFacade, log: Log, retention: number): AutoCompaction {
+function startRevision(member: MemberFacade, log: Log, retention: number): AutoCompactor {
   const { clock } = member;
   let lastRev = 0;
   const timer = clock.every(revisionIntervalMs, () => {
@@ -108,7 +108,7 @@ function compact(member: MemberFacade, clock: Clock, revision: number, done: (fa
   member.propose(
     { compaction: { revision } },
     undefined,
-    onComplete((error, result) => {
+    completionFromCallback((error, result) => {
       const failed = error ?? result?.error;
       done(failed === undefined || failed === errors.compacted ? undefined : failed.message, clock.mono() - start);
     }),

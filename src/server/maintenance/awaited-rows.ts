@@ -7,7 +7,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Log, LogFields } from '../../base/log.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
-import type { CorruptError, Revision } from '../../store/backend.ts';
+import type { StoreCorruptError, Revision } from '../../store/backend.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
 
 /** Rows that are fetched at a time; further ones wait until a reader meets them again. */
@@ -20,35 +20,35 @@ const retryMs = 500;
  */
 const triesMax = 20;
 /** Time after which a lost row is requested again, ms. */
-const lostMs = 60_000;
+const lostRowRetryMs = 60_000;
 
-export type RepairedStore = Pick<LogBackend, 'repairRow' | 'lostRows'>;
+export type RepairableStore = Pick<LogBackend, 'repairRow' | 'lostRows'>;
 
-export interface AwaitedRowsOptions {
+export interface PeerRowRepairerOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Returns the current store. */
-  readonly store: () => RepairedStore;
+  readonly store: () => RepairableStore;
 }
 
-interface AwaitedRow {
-  readonly error: CorruptError;
+interface PendingRowRepair {
+  readonly error: StoreCorruptError;
   readonly revision: Revision;
-  readonly store: RepairedStore;
+  readonly store: RepairableStore;
   readonly fields: LogFields;
   /** A member answered that it has no such row, or sent another. */
   isRefused: boolean;
   isLost: boolean;
 }
 
-export class AwaitedRows {
-  readonly #options: AwaitedRowsOptions;
+export class PeerRowRepairer {
+  readonly #options: PeerRowRepairerOptions;
   /** By the position of the damaged record. */
-  readonly #rows = new Map<string, AwaitedRow>();
+  readonly #rows = new Map<string, PendingRowRepair>();
   #transport: Pick<PeerTransport, 'row'> | undefined;
   #closed = false;
 
-  constructor(options: AwaitedRowsOptions) {
+  constructor(options: PeerRowRepairerOptions) {
     this.#options = options;
   }
 
@@ -64,7 +64,7 @@ export class AwaitedRows {
    * Requests the rows of a damaged place, unless that was done already. Returns false if no other
    * member has them, and undefined if no row is missing.
    */
-  fetch(error: CorruptError): boolean | undefined {
+  fetch(error: StoreCorruptError): boolean | undefined {
     if (error.revision !== undefined) return this.#fetchRow(error, error.revision);
     const rows = this.#options.store().lostRows(error);
     if (rows === undefined) return true;
@@ -72,7 +72,7 @@ export class AwaitedRows {
     return areAwaited.length === 0 ? undefined : areAwaited.includes(true);
   }
 
-  #fetchRow(error: CorruptError, revision: Revision): boolean {
+  #fetchRow(error: StoreCorruptError, revision: Revision): boolean {
     const { path, offset } = error;
     const place = `${path}:${String(offset)}`;
     const store = this.#options.store();
@@ -84,11 +84,11 @@ export class AwaitedRows {
     const row = { error, revision, store, fields, isRefused: false, isLost: false };
     this.#rows.set(place, row);
     // Deferred, since this may be in the middle of applying an entry.
-    this.#options.clock.defer(() => this.#ask(place, row, 1));
+    this.#options.clock.defer(() => this.#requestRow(place, row, 1));
     return true;
   }
 
-  #ask(place: string, row: AwaitedRow, tries: number): void {
+  #requestRow(place: string, row: PendingRowRepair, tries: number): void {
     if (this.#closed || this.#rows.get(place) !== row) return;
     const { clock, log, store } = this.#options;
     if (store() !== row.store) {
@@ -98,14 +98,14 @@ export class AwaitedRows {
     if (tries > triesMax && row.isRefused) {
       row.isLost = true;
       log.error('no other member has the damaged row; replace this member, or write or delete the key', row.fields);
-      clock.after(lostMs, () => this.#rows.delete(place));
+      clock.after(lostRowRetryMs, () => this.#rows.delete(place));
       return;
     }
-    this.#transport?.row(row.revision, (copy) => this.#take(place, row, copy));
-    clock.after(retryMs, () => this.#ask(place, row, tries + 1));
+    this.#transport?.row(row.revision, (copy) => this.#applyCopy(place, row, copy));
+    clock.after(retryMs, () => this.#requestRow(place, row, tries + 1));
   }
 
-  #take(place: string, row: AwaitedRow, copy: Uint8Array | undefined): void {
+  #applyCopy(place: string, row: PendingRowRepair, copy: Uint8Array | undefined): void {
     if (this.#closed || this.#rows.get(place) !== row || row.isLost) return;
     if (copy === undefined) {
       row.isRefused = true;

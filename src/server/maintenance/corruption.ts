@@ -4,43 +4,43 @@
  * hashes of revisions (F-10). A single member has nothing to compare.
  *
  * When no key is visible, the hash shows only which compactions a member has applied
- * (`bareRevision`), so it is not compared. Whether keys are visible is the same on all members.
+ * (`emptyKeyspaceCompactRev`), so it is not compared. Whether keys are visible is the same on all members.
  */
 import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { bareRevision, type PeerAddress, peerHashOf, type PeerHash, type PeerTransport } from '../consensus/peer-transport.ts';
-import { onComplete } from '../consensus/proposals.ts';
+import { emptyKeyspaceCompactRev, type PeerAddress, toPeerKvHash, type PeerKvHash, type PeerTransport } from '../consensus/peer-transport.ts';
+import { completionFromCallback } from '../consensus/proposals.ts';
 import type { HashResult } from '../mvcc/types.ts';
-import { idText } from '../membership/ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 
 /** This member's data differs from its peers': it must not serve. */
-export class CorruptionFound extends Error {
+export class DataInconsistencyError extends Error {
   readonly code = 'corruption';
 }
 
-type PeerHashes = ReadonlyMap<MemberId, PeerHash | undefined>;
+type PeerHashes = ReadonlyMap<MemberId, PeerKvHash | undefined>;
 
 /**
  * The value to compare for a peer: its hash, or a mark that no key is visible. Undefined when it
  * cannot be compared with our own.
  */
-function comparable(own: HashResult, peer: PeerHash): number | undefined {
-  if (peer.compactRevision === bareRevision) return own.bare ? undefined : bareRevision;
-  return peerHashOf(own, 0).compactRevision === peer.compactRevision ? peer.hash : undefined;
+function comparableHash(own: HashResult, peer: PeerKvHash): number | undefined {
+  if (peer.compactRevision === emptyKeyspaceCompactRev) return own.bare ? undefined : emptyKeyspaceCompactRev;
+  return toPeerKvHash(own, 0).compactRevision === peer.compactRevision ? peer.hash : undefined;
 }
 
 /** Whether the hashes of a revision show different data; false when they cannot be compared. */
-export function differs(own: HashResult, peer: PeerHash): boolean {
-  const theirs = comparable(own, peer);
+export function hashesDiffer(own: HashResult, peer: PeerKvHash): boolean {
+  const theirs = comparableHash(own, peer);
   return theirs !== undefined && theirs !== own.hash;
 }
 
 /** Whether the hashes of a revision show the same data; false when they cannot be compared. */
-export function agrees(own: HashResult, peer: PeerHash): boolean {
-  return comparable(own, peer) === own.hash;
+export function hashesAgree(own: HashResult, peer: PeerKvHash): boolean {
+  return comparableHash(own, peer) === own.hash;
 }
 
 export class CorruptionMonitor {
@@ -75,7 +75,7 @@ export class CorruptionMonitor {
 
   /**
    * The check before raft starts. Peers that are down or starting are skipped. A different hash is
-   * this member's fault unless a majority of the voters has its own. @throws CorruptionFound
+   * this member's fault unless a majority of the voters has its own. @throws DataInconsistencyError
    */
   async checkAtStart(): Promise<void> {
     const { memberId, cluster } = this.#member;
@@ -86,7 +86,7 @@ export class CorruptionMonitor {
     const own = await this.#ownHash();
     let mismatches = 0;
     for (const [id, peer] of own === undefined ? [] : await this.#peerHashes(own.hashRevision, others)) {
-      if (own !== undefined && peer !== undefined && agrees(own, peer)) agreeing.add(id);
+      if (own !== undefined && peer !== undefined && hashesAgree(own, peer)) agreeing.add(id);
       if (peer === undefined) {
         this.#log.warn('cannot fetch hash from remote peer', { 'local-member-id': memberId, 'remote-peer-id': id });
       } else if (own !== undefined && peer.hash !== own.hash) {
@@ -100,7 +100,7 @@ export class CorruptionMonitor {
           'remote-peer-compact-revision': peer.compactRevision,
           'remote-peer-hash': peer.hash,
         };
-        if (differs(own, peer)) {
+        if (hashesDiffer(own, peer)) {
           mismatches++;
           this.#log.warn('found different hash values from remote peer', fields);
         } else {
@@ -115,7 +115,7 @@ export class CorruptionMonitor {
       this.#log.error('a majority has the data of this member; replace the peers with different hash values', {
         'local-member-id': memberId,
       });
-    else throw new CorruptionFound(`${idText(memberId)} found data inconsistency with peers`);
+    else throw new DataInconsistencyError(`${formatIdAsHex(memberId)} found data inconsistency with peers`);
   }
 
   /** Compares current revisions; only on the leader. */
@@ -148,7 +148,7 @@ export class CorruptionMonitor {
         this.#log.warn('compact revision from follower must be less than or equal to leader', fields);
         mismatch(id);
       }
-      if (differs(first, peer)) {
+      if (hashesDiffer(first, peer)) {
         this.#log.warn('same compact revision then hashes must match', {
           ...fields,
           'leader-hash': first.hash,
@@ -166,7 +166,7 @@ export class CorruptionMonitor {
    */
   async checkCompactions(): Promise<void> {
     const hashes = [...this.#member.kv.compactionHashes()]
-      .filter((h) => h.hashRevision > this.#checkedRev && peerHashOf(h, 0).compactRevision !== bareRevision)
+      .filter((h) => h.hashRevision > this.#checkedRev && toPeerKvHash(h, 0).compactRevision !== emptyKeyspaceCompactRev)
       .sort((a, b) => b.hashRevision - a.hashRevision);
     let checked = 0;
     for (const hash of hashes) {
@@ -184,7 +184,7 @@ export class CorruptionMonitor {
     const byHash = new Map<number, MemberId[]>([[own.hash, [memberId]]]);
     let answered = 0;
     for (const [id, peer] of peers) {
-      const value = peer === undefined ? undefined : comparable(own, peer);
+      const value = peer === undefined ? undefined : comparableHash(own, peer);
       if (value === undefined) {
         this.#log.warn("Skipped peer's hash", {
           'leader-id': memberId,
@@ -237,7 +237,7 @@ export class CorruptionMonitor {
     this.#member.propose(
       { alarm: { memberID, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.CORRUPT } },
       undefined,
-      onComplete(() => {}),
+      completionFromCallback(() => {}),
     );
   }
 

@@ -8,21 +8,21 @@
  * the log names each damaged row once, so that its key can be written again or deleted.
  */
 import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { onComplete } from '../consensus/proposals.ts';
-import { runSliced, SliceBudget } from '../mvcc/slices.ts';
-import { AwaitedRowError, type ReportDamage } from '../mvcc/types.ts';
-import { type Backend, type CorruptError, damagedRowsKey } from '../../store/backend.ts';
-import { AwaitedRows, type RepairedStore } from './awaited-rows.ts';
+import { completionFromCallback } from '../consensus/proposals.ts';
+import { runInTimeSlices, TimeSliceBudget } from '../mvcc/slices.ts';
+import { RowRepairPendingError, type ReportCorruptRow } from '../mvcc/types.ts';
+import { type Backend, type StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
+import { PeerRowRepairer, type RepairableStore } from './awaited-rows.ts';
 
-const markKey = utf8(damagedRowsKey);
+const markKey = utf8Bytes(corruptRowsMetaKey);
 
 /** Maximum number of damaged rows that are named in the log. */
-const toldMax = 1000;
+const loggedRowsMax = 1000;
 /** How often a failed proposal of the alarm is repeated, and the pause between attempts. */
 const triesMax = 60;
 const retryMs = 1000;
@@ -32,41 +32,41 @@ const retryMs = 1000;
  */
 const inspectMsMax = 3000;
 
-export interface DamagedRowsOptions {
+export interface CorruptRowHandlerOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Returns the current store. */
   readonly backend: () => Backend;
   /** Returns the same store, with the functions that repair rows. */
-  readonly store: () => RepairedStore;
+  readonly store: () => RepairableStore;
   readonly hasPeers: () => boolean;
 }
 
-export class DamagedRows {
-  readonly #options: DamagedRowsOptions;
-  readonly #awaited: AwaitedRows;
-  readonly #told = new Set<string>();
+export class CorruptRowHandler {
+  readonly #options: CorruptRowHandlerOptions;
+  readonly #repairer: PeerRowRepairer;
+  readonly #logged = new Set<string>();
   #member: Pick<MemberFacade, 'memberId' | 'propose'> | undefined;
   /** Whether a damaged row was met while this was the only member. */
-  #wentOn = false;
+  #hasContinued = false;
   #closed = false;
 
-  constructor(options: DamagedRowsOptions) {
+  constructor(options: CorruptRowHandlerOptions) {
     this.#options = options;
-    this.#awaited = new AwaitedRows(options);
+    this.#repairer = new PeerRowRepairer(options);
   }
 
   /** Sets the member that proposes the alarm, and the connection to the other members. */
   bind(member: Pick<MemberFacade, 'memberId' | 'propose'>, transport: Pick<PeerTransport, 'row'>): void {
-    this.#awaited.bind(transport);
+    this.#repairer.bind(transport);
     this.#member = member;
-    if (this.#wentOn) this.#raise(triesMax);
+    if (this.#hasContinued) this.#raiseAlarm(triesMax);
   }
 
   /** Must be called before the store is closed; it is not read afterwards. */
   close(): void {
     this.#closed = true;
-    this.#awaited.close();
+    this.#repairer.close();
   }
 
   /**
@@ -74,25 +74,25 @@ export class DamagedRows {
    * rows.
    */
   get areServed(): boolean {
-    return !this.#options.hasPeers() && (this.#wentOn || this.#options.backend().get('meta', markKey) !== undefined);
+    return !this.#options.hasPeers() && (this.#hasContinued || this.#options.backend().get('meta', markKey) !== undefined);
   }
 
-  readonly met: ReportDamage = (error, isNeeded) => {
+  readonly met: ReportCorruptRow = (error, isNeeded) => {
     if (!this.#options.hasPeers()) {
-      this.#goOnWithout(error);
+      this.#continueWithoutRow(error);
       return false;
     }
-    const isAwaited = this.#awaited.fetch(error);
+    const isAwaited = this.#repairer.fetch(error);
     if (isNeeded !== true || isAwaited === undefined) return isAwaited;
-    throw isAwaited ? new AwaitedRowError(error.message, { cause: error }) : error;
+    throw isAwaited ? new RowRepairPendingError(error.message, { cause: error }) : error;
   };
 
-  #goOnWithout(error: CorruptError): void {
+  #continueWithoutRow(error: StoreCorruptError): void {
     const { clock, log } = this.#options;
     // Reading a single row gives only its position; the walk that follows finds its key.
     const place = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
-    if (!this.#told.has(place) && this.#told.size < toldMax) {
-      this.#told.add(place);
+    if (!this.#logged.has(place) && this.#logged.size < loggedRowsMax) {
+      this.#logged.add(place);
       log.error('a row is damaged; the member goes on without it: write or delete its key, or restore a backup', {
         path: error.path,
         offset: error.offset,
@@ -101,28 +101,28 @@ export class DamagedRows {
         error: error.message,
       });
     }
-    if (this.#wentOn) return;
-    this.#wentOn = true;
+    if (this.#hasContinued) return;
+    this.#hasContinued = true;
     // Deferred, since this may be in the middle of applying an entry.
     clock.defer(() => {
-      this.#raise(triesMax);
+      this.#raiseAlarm(triesMax);
       // One damaged row suggests others.
       if (!this.#closed) this.#inspect(() => undefined);
     });
   }
 
   /** Proposes the alarm. Repeats that, since a member that has just started has no leader yet. */
-  #raise(tries: number): void {
+  #raiseAlarm(tries: number): void {
     if (this.#closed) return;
     const { clock } = this.#options;
     const backend = this.#options.backend();
-    if (backend.get('meta', markKey) === undefined) backend.put('meta', markKey, utf8('1'));
+    if (backend.get('meta', markKey) === undefined) backend.put('meta', markKey, utf8Bytes('1'));
     const member = this.#member;
     member?.propose(
       { alarm: { memberID: member.memberId, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.CORRUPT } },
       undefined,
-      onComplete((error) => {
-        if (error !== undefined && tries > 1) clock.after(retryMs, () => this.#raise(tries - 1));
+      completionFromCallback((error) => {
+        if (error !== undefined && tries > 1) clock.after(retryMs, () => this.#raiseAlarm(tries - 1));
       }),
     );
   }
@@ -144,9 +144,9 @@ export class DamagedRows {
   #inspect(done: () => void, endMs = Infinity): void {
     const { clock } = this.#options;
     const rows = this.#options.backend().scan(0, Infinity, { onCorrupt: (error) => void this.met(error), pauses: true });
-    runSliced(clock, {
+    runInTimeSlices(clock, {
       slice: (until) => {
-        const budget = new SliceBudget(clock, until);
+        const budget = new TimeSliceBudget(clock, until);
         try {
           for (;;) {
             const row = rows.next();

@@ -9,11 +9,11 @@ import type { Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { BackendQuota } from '../apply/quota.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { onComplete } from '../consensus/proposals.ts';
-import { loggedDefragment } from '../../store/logged-defragment.ts';
-import type { AutoCompaction } from './auto-compaction.ts';
+import { completionFromCallback } from '../consensus/proposals.ts';
+import { defragmentWithLogging } from '../../store/logged-defragment.ts';
+import type { AutoCompactor } from './auto-compaction.ts';
 
-const lookMs = 5_000;
+const checkIntervalMs = 5_000;
 /** Interval of checks while a compaction removes rows, ms. */
 const compactingMs = 200;
 /** Share of the quota above which space is freed, and below which the alarm is cleared. */
@@ -21,16 +21,16 @@ const fullShare = 0.8;
 /** Smallest share of free space in the store for which defragmenting is worthwhile. */
 const freeShare = 0.1;
 
-export class FreeSpace {
+export class AutoSpaceReclaimer {
   readonly #member: MemberFacade;
   readonly #log: Log;
-  readonly #compaction: AutoCompaction;
+  readonly #compaction: AutoCompactor;
   readonly #isCompacting: () => boolean;
   readonly #fullBytes: number;
   readonly #timer: Timer;
   #compacted = 0;
   #busy = false;
-  #told = false;
+  #logged = false;
   /** Whether the last check found nothing to free. */
   #wasFull = false;
   /**
@@ -41,13 +41,13 @@ export class FreeSpace {
   #next: Timer | undefined;
 
   /** @param isCompacting  whether a compaction still removes rows; defragment only afterwards */
-  constructor(member: MemberFacade, log: Log, compaction: AutoCompaction, isCompacting: () => boolean = () => false) {
+  constructor(member: MemberFacade, log: Log, compaction: AutoCompactor, isCompacting: () => boolean = () => false) {
     this.#isCompacting = isCompacting;
     this.#member = member;
     this.#log = log;
     this.#compaction = compaction;
     this.#fullBytes = fullShare * new BackendQuota(member.config.quotaBackendBytes, member.backend).limitBytes;
-    this.#timer = member.clock.every(lookMs, () => this.#look());
+    this.#timer = member.clock.every(checkIntervalMs, () => this.#check());
   }
 
   stop(): void {
@@ -55,18 +55,18 @@ export class FreeSpace {
     this.#next?.cancel();
   }
 
-  #look(): void {
+  #check(): void {
     const { backend } = this.#member;
     if (this.#busy) return;
     if (backend.sizeBytes < this.#fullBytes) {
-      this.#told = false;
+      this.#logged = false;
       this.#wasFull = false;
-      this.#takeBackAlarm();
+      this.#disarmAlarm();
       return;
     }
     if (!this.#hasCompacted && this.#compact()) return;
     if (this.#isCompacting()) {
-      this.#lookSoon();
+      this.#checkSoon();
       return;
     }
     this.#hasCompacted = false;
@@ -76,7 +76,7 @@ export class FreeSpace {
       const isSure = this.#member.isLeader || this.#wasFull;
       this.#wasFull = true;
       if (!isSure) return;
-      if (!this.#told)
+      if (!this.#logged)
         this.#log.warn(
           'the store is nearly full, and nothing can be freed now: raise the quota, delete keys, or let compaction keep less',
           {
@@ -85,15 +85,15 @@ export class FreeSpace {
             'quota-size-bytes': Math.round(this.#fullBytes / fullShare),
           },
         );
-      this.#told = true;
+      this.#logged = true;
       return;
     }
-    this.#giveBack();
+    this.#defragment();
   }
 
-  #lookSoon(): void {
+  #checkSoon(): void {
     this.#next?.cancel();
-    this.#next = this.#member.clock.after(compactingMs, () => this.#look());
+    this.#next = this.#member.clock.after(compactingMs, () => this.#check());
   }
 
   /**
@@ -107,31 +107,31 @@ export class FreeSpace {
     this.#member.propose(
       { compaction: { revision } },
       undefined,
-      onComplete((error, result) => {
+      completionFromCallback((error, result) => {
         if (error !== undefined || (result?.error !== undefined && result.error !== errors.compacted)) return;
         this.#compacted = revision;
         this.#hasCompacted = true;
-        this.#lookSoon();
+        this.#checkSoon();
       }),
     );
     return true;
   }
 
-  #giveBack(): void {
+  #defragment(): void {
     const { backend, clock, config } = this.#member;
     this.#busy = true;
-    loggedDefragment(backend, { log: this.#log, clock, path: `${config.dataDir}/member/snap/db` })
+    defragmentWithLogging(backend, { log: this.#log, clock, path: `${config.dataDir}/member/snap/db` })
       .catch((error: unknown) => {
         this.#log.warn('failed to defragment', { error: error instanceof Error ? error.message : String(error) });
       })
       .finally(() => {
         this.#busy = false;
         // Clear the alarm as soon as there is room.
-        if (backend.sizeBytes < this.#fullBytes) this.#look();
+        if (backend.sizeBytes < this.#fullBytes) this.#check();
       });
   }
 
-  #takeBackAlarm(): void {
+  #disarmAlarm(): void {
     const { alarms, memberId } = this.#member;
     if (!alarms.list(AlarmType.NOSPACE).some((a) => a.memberId === memberId)) return;
     this.#log.info('taking back the alarm NOSPACE: there is room again', { 'current-db-size-bytes': this.#member.backend.sizeBytes });
@@ -139,7 +139,7 @@ export class FreeSpace {
     this.#member.propose(
       { alarm },
       undefined,
-      onComplete(() => undefined),
+      completionFromCallback(() => undefined),
     );
   }
 }

@@ -9,7 +9,7 @@ import type { WAL } from '../wal/wal.ts';
 
 const purgeIntervalMs = 30_000;
 
-export interface PurgeOptions {
+export interface FilePurgeOptions {
   readonly config: Pick<ServerConfig, 'maxWals' | 'maxSnapshots'>;
   readonly clock: Clock;
   readonly log: Log;
@@ -19,7 +19,7 @@ export interface PurgeOptions {
   readonly snapDir: string;
 }
 
-export function startPurge(options: PurgeOptions): { stop(): void } {
+export function startWalAndSnapshotPurge(options: FilePurgeOptions): { stop(): void } {
   const { config, clock, log, wal, snapshotter } = options;
   const interval = formatDuration(purgeIntervalMs);
   if (config.maxSnapshots > 0) {

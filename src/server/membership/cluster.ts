@@ -8,15 +8,15 @@
  */
 import { type Status, errors } from '../../api/status.ts';
 import { type MemberId, ConfChangeType } from '../../raft/types.ts';
-import { emptyBytes, utf8, utf8Text } from '../../base/bytes.ts';
+import { emptyBytes, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Backend } from '../../store/backend.ts';
-import { idText } from './ids.ts';
-import { decodeMember, decodeMemberContext, goJson, memberJson, type MemberContext } from './member-json.ts';
-import { v2Snapshot } from './v2-snapshot.ts';
+import { formatIdAsHex } from './ids.ts';
+import { decodeMember, decodeMemberContext, stringifyGoJson, formatMemberJson, type MemberChangeContext } from './member-json.ts';
+import { encodeV2StoreSnapshot } from './v2-snapshot.ts';
 
-const versionKey = utf8('clusterVersion');
-const downgradeKey = utf8('downgrade');
-const removedValue = utf8('removed');
+const versionKey = utf8Bytes('clusterVersion');
+const downgradeKey = utf8Bytes('downgrade');
+const removedValue = utf8Bytes('removed');
 
 const noDowngrade = { enabled: false, targetVersion: '' };
 
@@ -31,13 +31,13 @@ export interface ClusterMember {
   readonly clientUrls: readonly string[];
 }
 
-export class Cluster {
+export class ClusterMembership {
   readonly clusterId: bigint;
   readonly #backend: Buckets;
   #members = new Map<MemberId, ClusterMember>();
   #removed = new Set<MemberId>();
   /** Removed members whose removal is not durable yet. */
-  readonly #unsettled = new Set<MemberId>();
+  readonly #pendingRemovals = new Set<MemberId>();
   /** Members that this one's durable log removes, because it was forced to go on alone. */
   #forcedOut: ReadonlySet<MemberId> = new Set();
   #version: string | undefined;
@@ -68,8 +68,8 @@ export class Cluster {
    * stops. If the last of two voters told it earlier, and lost the removal in a crash, it would
    * wait for the removed member's vote forever.
    */
-  isRemovedForGood(id: MemberId): boolean {
-    return this.#forcedOut.has(id) || (this.#removed.has(id) && !this.#unsettled.has(id));
+  isDurablyRemoved(id: MemberId): boolean {
+    return this.#forcedOut.has(id) || (this.#removed.has(id) && !this.#pendingRemovals.has(id));
   }
 
   /**
@@ -81,8 +81,8 @@ export class Cluster {
   }
 
   /** Called when the removal is durable in the store. */
-  settleRemoval(id: MemberId): void {
-    this.#unsettled.delete(id);
+  markRemovalDurable(id: MemberId): void {
+    this.#pendingRemovals.delete(id);
   }
 
   /** `3.7.0`, or undefined before the leader has set it. */
@@ -101,7 +101,7 @@ export class Cluster {
   remove(id: MemberId): void {
     this.#members.delete(id);
     this.#removed.add(id);
-    this.#unsettled.add(id);
+    this.#pendingRemovals.add(id);
     this.#backend.delete('members', memberKey(id));
     this.#backend.put('members_removed', memberKey(id), removedValue);
     this.#changed();
@@ -121,13 +121,13 @@ export class Cluster {
 
   setVersion(version: string): void {
     this.#version = version;
-    this.#backend.put('cluster', versionKey, utf8(version));
+    this.#backend.put('cluster', versionKey, utf8Bytes(version));
     this.#changed();
   }
 
   setDowngrade(enabled: boolean, targetVersion: string): void {
     this.#downgrade = { enabled, targetVersion };
-    this.#backend.put('cluster', downgradeKey, utf8(goJson({ 'target-version': targetVersion, enabled })));
+    this.#backend.put('cluster', downgradeKey, utf8Bytes(stringifyGoJson({ 'target-version': targetVersion, enabled })));
     this.#changed();
   }
 
@@ -167,7 +167,7 @@ export class Cluster {
 
   /** The data of a raft snapshot with the current members. */
   v2Snapshot(): Uint8Array {
-    return v2Snapshot({ members: this.members(), removed: [...this.#removed], version: this.#version });
+    return encodeV2StoreSnapshot({ members: this.members(), removed: [...this.#removed], version: this.#version });
   }
 
   restore(): void {
@@ -185,7 +185,7 @@ export class Cluster {
       const member = decodeMember(value);
       this.#members.set(member.id, member);
     }
-    this.#unsettled.clear();
+    this.#pendingRemovals.clear();
     this.#removed = new Set(this.#backend.entries('members_removed').map(([key]) => BigInt(`0x${utf8Text(key)}`)));
     const version = this.#backend.get('cluster', versionKey);
     this.#version = version === undefined ? undefined : utf8Text(version);
@@ -200,7 +200,7 @@ export class Cluster {
 
   #set(member: ClusterMember): void {
     this.#members.set(member.id, member);
-    this.#backend.put('members', memberKey(member.id), utf8(memberJson(member)));
+    this.#backend.put('members', memberKey(member.id), utf8Bytes(formatMemberJson(member)));
     this.#changed();
   }
 
@@ -215,14 +215,14 @@ export class Cluster {
 }
 
 function memberKey(id: MemberId): Uint8Array {
-  return utf8(idText(id));
+  return utf8Bytes(formatIdAsHex(id));
 }
 
 /**
  * @returns undefined if the context is not JSON: an entry of another program must not stop this
  * member
  */
-function readContext(bytes: Uint8Array): MemberContext | undefined {
+function readContext(bytes: Uint8Array): MemberChangeContext | undefined {
   try {
     return decodeMemberContext(bytes);
   } catch {

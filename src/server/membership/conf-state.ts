@@ -14,7 +14,7 @@ import { decodeMember } from './member-json.ts';
  * Reads the members from a store, without those that were ever removed: some releases of etcd 3.5
  * put removed members back into the bucket at a restart.
  */
-export function membersIn(store: Pick<BackendView, 'entries'>): ClusterMember[] {
+export function readStoredMembers(store: Pick<BackendView, 'entries'>): ClusterMember[] {
   const removed = new Set(store.entries('members_removed').map(([key]) => utf8Text(key)));
   return store
     .entries('members')
@@ -33,14 +33,14 @@ export function confStateOfMembers(members: readonly ClusterMember[]): ConfState
 }
 
 /** The ids in a configuration that do not belong to `known`, ascending. */
-export function strangersIn(confState: ConfState, known: ReadonlySet<MemberId>): MemberId[] {
+export function unknownIdsInConfState(confState: ConfState, known: ReadonlySet<MemberId>): MemberId[] {
   const { voters, votersOutgoing, learners, learnersNext } = confState;
   const ids = new Set([...voters, ...votersOutgoing, ...learners, ...learnersNext]);
   return [...ids].filter((id) => !known.has(id)).sort((a, b) => (a < b ? -1 : 1));
 }
 
 /** The configuration with only the ids in `known`. */
-export function withoutStrangers(confState: ConfState, known: ReadonlySet<MemberId>): ConfState {
+export function confStateWithoutUnknownIds(confState: ConfState, known: ReadonlySet<MemberId>): ConfState {
   const kept = (ids: readonly MemberId[]): MemberId[] => ids.filter((id) => known.has(id));
   const votersOutgoing = kept(confState.votersOutgoing);
   return {

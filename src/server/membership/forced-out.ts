@@ -8,13 +8,13 @@ import type { Log } from '../../base/log.ts';
 import type { RaftConfig } from '../../raft/machine.ts';
 import { type Entry, type MemberId, ConfChangeType, EntryType } from '../../raft/types.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
-import { readDatedIds, writeDatedIds } from './dated-ids.ts';
+import { readMemberTimestamps, writeMemberTimestamps } from './dated-ids.ts';
 
-export const forcedOutName = 'forced-out';
+export const forceRemovedFileName = 'forced-out';
 const title = 'removed when this member was forced to go on alone, and when, in seconds since 1970:';
 
 /** @param added  the entries with which the member goes on alone. @throws DiskError */
-export function noteForcedOut(
+export function recordForceRemovedMembers(
   disk: Disk,
   memberDir: string,
   { added, nowMs, log }: { added: readonly Entry[]; nowMs: number; log: Pick<Log, 'warn'> },
@@ -23,17 +23,17 @@ export function noteForcedOut(
   const removed = changes.filter(({ type }) => type === ConfChangeType.ConfChangeRemoveNode);
   // With the flag left in its settings, a member that is alone already is forced again at each start.
   if (removed.length === 0) return;
-  const path = `${memberDir}/${forcedOutName}`;
-  const ids = readDatedIds(disk, path, log);
+  const path = `${memberDir}/${forceRemovedFileName}`;
+  const ids = readMemberTimestamps(disk, path, log);
   for (const { nodeId } of removed) ids.set(nodeId, Math.floor(nowMs / 1000));
-  writeDatedIds(disk, path, { title, ids });
+  writeMemberTimestamps(disk, path, { title, ids });
 }
 
 /**
  * Returns those that the log removes, but the store still contains: this member was forced to go on
  * alone, and has not served since.
  */
-export function forcedOutAhead(
+export function unappliedForcedRemovals(
   forcedOut: ReadonlyMap<MemberId, number>,
   { entries, hardState, applied }: Pick<RaftConfig['initial'], 'entries' | 'hardState' | 'applied'>,
 ): readonly MemberId[] {
@@ -43,5 +43,5 @@ export function forcedOutAhead(
   return removed.map(({ nodeId }) => nodeId).filter((id) => forcedOut.has(id));
 }
 
-export const forcedOutBy = (disk: Disk, memberDir: string, log: Pick<Log, 'warn'>): ReadonlyMap<MemberId, number> =>
-  readDatedIds(disk, `${memberDir}/${forcedOutName}`, log);
+export const readForceRemovedMembers = (disk: Disk, memberDir: string, log: Pick<Log, 'warn'>): ReadonlyMap<MemberId, number> =>
+  readMemberTimestamps(disk, `${memberDir}/${forceRemovedFileName}`, log);

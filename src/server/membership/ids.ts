@@ -3,25 +3,25 @@
  * Source: peer-protocol.md "Identity".
  */
 import { createHash } from 'node:crypto';
-import { sortTexts } from '../../base/bytes.ts';
+import { sortStringsByUtf8 } from '../../base/bytes.ts';
 import type { MemberId } from '../../raft/types.ts';
 
 /**
  * A hash of the member's sorted peer URLs, the cluster token and, for a member that joins a running
  * cluster, the time. So a member that was removed and joins again gets a new id.
  */
-export function memberId(of: {
+export function computeMemberId(of: {
   readonly peerUrls: readonly string[];
   readonly clusterToken: string;
   /** Unix time in seconds; absent for a member of the initial cluster. */
   readonly addedAtSeconds?: number | undefined;
 }): MemberId {
   const at = of.addedAtSeconds === undefined ? '' : String(of.addedAtSeconds);
-  return firstEight(Buffer.from(sortTexts([...of.peerUrls]).join('') + of.clusterToken + at, 'utf8'));
+  return firstEight(Buffer.from(sortStringsByUtf8([...of.peerUrls]).join('') + of.clusterToken + at, 'utf8'));
 }
 
 /** A hash of the ids of all initial members. */
-export function clusterId(memberIds: readonly MemberId[]): bigint {
+export function computeClusterId(memberIds: readonly MemberId[]): bigint {
   const bytes = Buffer.alloc(8 * memberIds.length);
   const sorted = [...memberIds].sort((a, b) => (a < b ? -1 : 1));
   sorted.forEach((id, i) => bytes.writeBigUInt64BE(id, 8 * i));
@@ -32,7 +32,7 @@ export function clusterId(memberIds: readonly MemberId[]): bigint {
  * The text form of an id in paths, logs, buckets and on the command line: lower-case hex without
  * padding.
  */
-export function idText(id: bigint): string {
+export function formatIdAsHex(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
@@ -41,6 +41,6 @@ function firstEight(bytes: Uint8Array): bigint {
 }
 
 /** The lines of a note that are ids of members, in hexadecimal. */
-export function idsIn(text: string): string[] {
+export function parseMemberIdLines(text: string): string[] {
   return text.split('\n').filter((line) => /^[0-9a-f]{1,16}$/.test(line));
 }

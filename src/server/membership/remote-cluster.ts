@@ -1,5 +1,5 @@
 /** Information about a running cluster, for a member that is about to join it. */
-import { compareMinors, minorText, serverVersion } from '../../base/version.ts';
+import { compareMinorVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from './cluster.ts';
 
@@ -13,12 +13,12 @@ const oldestToJoin = '3.6.0';
  * A cluster has this version until its leader has seen all members once. So it does not show which
  * version they have.
  */
-const undecided = '3.0.0';
+const initialClusterVersion = '3.0.0';
 
 /** What a member answers at its peer port until it has read its data. */
-export const startingText = 'the member is starting\n';
+export const peerStartingMessage = 'the member is starting\n';
 /** The same, for a member in whose data nobody has ever served: nothing depends on it. */
-export const startingEmptyText = 'the member is starting without data\n';
+export const peerStartingEmptyMessage = 'the member is starting without data\n';
 
 /**
  * Ids are computed from the first URLs of a member: when another cluster gets its address, that
@@ -47,9 +47,9 @@ export interface RemoteClusterSource {
    * The one of `urls` at which this member runs; undefined when it runs at none. etcd members do not
    * report their ids.
    */
-  whereRuns?(member: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
+  findRunningUrl?(member: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
   /** Whether a member that has data, and has not read it yet, answers at one of `urls`. */
-  startsAt?(urls: readonly string[], timeoutMs: number): Promise<boolean>;
+  isStartingAt?(urls: readonly string[], timeoutMs: number): Promise<boolean>;
   /** The one of `urls` whose member belongs to this cluster and reaches its leader; undefined when none does. */
   serves?(clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined>;
 }
@@ -62,10 +62,10 @@ export interface RemoteClusterView {
 /**
  * @returns the reason why this release must not join a cluster of that version; undefined if it may
  */
-export function tooOldToJoin(clusterVersion: string): string | undefined {
-  if (compareMinors(clusterVersion, oldestToJoin) >= 0 || compareMinors(clusterVersion, undecided) === 0) return undefined;
+export function checkJoinableClusterVersion(clusterVersion: string): string | undefined {
+  if (compareMinorVersions(clusterVersion, oldestToJoin) >= 0 || compareMinorVersions(clusterVersion, initialClusterVersion) === 0) return undefined;
   return (
-    `the cluster is at version ${minorText(clusterVersion)}, and its members and those of ${minorText(serverVersion)} would stop each other: ` +
-    `upgrade it to ${minorText(oldestToJoin)} first, one minor version at a time`
+    `the cluster is at version ${majorMinorVersion(clusterVersion)}, and its members and those of ${majorMinorVersion(etcdServerVersion)} would stop each other: ` +
+    `upgrade it to ${majorMinorVersion(oldestToJoin)} first, one minor version at a time`
   );
 }

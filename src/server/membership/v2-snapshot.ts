@@ -13,11 +13,11 @@
  * The n-th operation has index n; directories have the index of the operation that created them.
  * The last 1000 operations are the store's history.
  */
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from './cluster.ts';
-import { idText } from './ids.ts';
-import { attributesJson, goJson, raftAttributesJson } from './member-json.ts';
+import { formatIdAsHex } from './ids.ts';
+import { formatMemberAttributesJson, stringifyGoJson, formatRaftAttributesJson } from './member-json.ts';
 
 interface Node {
   Path: string;
@@ -33,7 +33,7 @@ const historyCapacity = 1000;
 /** Go's zero time. */
 const neverExpires = '0001-01-01T00:00:00Z';
 
-export function v2Snapshot(state: {
+export function encodeV2StoreSnapshot(state: {
   readonly members: readonly ClusterMember[];
   readonly removed: readonly MemberId[];
   readonly version: string | undefined;
@@ -50,19 +50,19 @@ export function v2Snapshot(state: {
     events.push({ action, node: { key, value, modifiedIndex: index, createdIndex: index } });
   };
   for (const m of [...state.members].sort(byId)) {
-    const dir = `/0/members/${idText(m.id)}`;
-    write('create', `${dir}/raftAttributes`, raftAttributesJson(m));
-    if (m.name !== '' || m.clientUrls.length !== 0) write('set', `${dir}/attributes`, attributesJson(m));
+    const dir = `/0/members/${formatIdAsHex(m.id)}`;
+    write('create', `${dir}/raftAttributes`, formatRaftAttributesJson(m));
+    if (m.name !== '' || m.clientUrls.length !== 0) write('set', `${dir}/attributes`, formatMemberAttributesJson(m));
   }
-  for (const id of [...state.removed].sort((a, b) => (a < b ? -1 : 1))) write('create', `/0/removed_members/${idText(id)}`, '');
+  for (const id of [...state.removed].sort((a, b) => (a < b ? -1 : 1))) write('create', `/0/removed_members/${formatIdAsHex(id)}`, '');
   if (state.version !== undefined) write('set', '/0/version', state.version);
 
   sortChildren(root);
 
   const kept = events.slice(-historyCapacity);
   const ring: unknown[] = Array.from({ length: historyCapacity }, (_, i) => kept[i] ?? null);
-  return utf8(
-    goJson({
+  return utf8Bytes(
+    stringifyGoJson({
       Root: root,
       WatcherHub: {
         EventHistory: {

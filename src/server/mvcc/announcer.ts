@@ -7,16 +7,16 @@
  * other calls are served. So neither writers nor watchers fall behind, however many watchers a key
  * has.
  */
-import { latin1 } from '../../base/bytes.ts';
+import { bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { Turns, type Work } from '../../base/turns.ts';
-import { ChangeEvents } from './change-events.ts';
-import { AwaitedRowError, type WatchEvent } from './types.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { SharedWatchEvents } from './change-events.ts';
+import { RowRepairPendingError, type WatchEvent } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
 import type { WatchMatcher } from './watch-matcher.ts';
 import type { WatchStream } from './watch-stream.ts';
 import type { Watcher } from './watcher.ts';
-import type { Change } from './write-txn.ts';
+import type { WrittenKeyChange } from './write-txn.ts';
 
 /** Watchers that are matched or told between two looks at the clock; they take some 0.1 ms. */
 const watchersPerStep = 64;
@@ -26,72 +26,72 @@ const eventsPerStep = 1000;
  * Limits for the changes that wait while watchers are told of earlier ones. Beyond them nothing more
  * may be written.
  */
-export const untoldChangesMax = 1000;
-export const untoldBytesMax = 1 << 20;
+export const pendingWatchChangesMax = 1000;
+export const pendingWatchBytesMax = 1 << 20;
 
 /**
  * After a round that took longer, the announcer rests three times as long, but not longer than
- * `restMsMax`, and not while writers wait for it.
+ * `watchNotifierPauseMsMax`, and not while writers wait for it.
  */
 const longRoundMs = 5;
-export const restMsMax = 100;
+export const watchNotifierPauseMsMax = 100;
 
-/** Pairs of a change and a watcher that `mayOwe` compares at most; they take some 0.2 ms. */
+/** Pairs of a change and a watcher that `mayHaveUndelivered` compares at most; they take some 0.2 ms. */
 const comparedPairsMax = 2500;
 
 type Hub = Pick<WatchHub, 'answerProgress' | 'enter' | 'previous' | 'send'>;
 
 interface Revision {
-  readonly changes: readonly Change[];
+  readonly changes: readonly WrittenKeyChange[];
   readonly rev: number;
 }
 
 const noRevisions: readonly Revision[] = [];
 
 /** Tells a watcher what it wants of the news. Returns the number of events. */
-type Tell = (w: Watcher) => number;
+type NotifyWatcher = (w: Watcher) => number;
 
-export class Announcer {
+export class SyncedWatcherNotifier {
   readonly #hub: Hub;
   readonly #synced: WatchMatcher<Watcher>;
   readonly #clock: Clock;
-  readonly #turns: Turns;
+  readonly #turns: CooperativeScheduler;
   readonly #found: Watcher[] = [];
   /** Changes of the revision that is being written. */
-  #gathered: Change[] = [];
+  #gathered: WrittenKeyChange[] = [];
   /**
    * Watchers that became synced while a revision is written over several turns; otherwise
    * undefined.
    */
   #joined: Watcher[] | undefined;
-  #untold: Revision[] = [];
-  #untoldChanges = 0;
-  #untoldBytes = 0;
-  #work: Work | undefined;
+  #pending: Revision[] = [];
+  #pendingChanges = 0;
+  #pendingBytes = 0;
+  #work: CooperativeTask | undefined;
   /** The revisions of the current round. */
-  #telling: readonly Revision[] = noRevisions;
-  #rest: Timer | undefined;
+  #notifying: readonly Revision[] = noRevisions;
+  #pause: Timer | undefined;
 
   constructor(hub: Hub, synced: WatchMatcher<Watcher>, clock: Clock) {
     this.#hub = hub;
     this.#synced = synced;
     this.#clock = clock;
-    this.#turns = new Turns(clock);
+    this.#turns = new CooperativeScheduler(clock);
   }
 
   /** The first revision that some synced watchers have not been told of yet; otherwise Infinity. */
-  get owedRev(): number {
-    return (this.#telling[0] ?? this.#untold[0])?.rev ?? Infinity;
+  get firstUndeliveredRev(): number {
+    return (this.#notifying[0] ?? this.#pending[0])?.rev ?? Infinity;
   }
 
   /** Whether a watcher of the stream waits for an event. Also true if finding out takes too long. */
-  mayOwe({ watchers }: WatchStream): boolean {
+  mayHaveUndelivered({ watchers }: WatchStream): boolean {
     let compared = 0;
-    for (const { changes, rev } of [...this.#telling, ...this.#untold])
+    for (const { changes, rev } of [...this.#notifying, ...this.#pending])
       for (const change of changes) {
         compared += Math.max(watchers.size, 1);
         if (compared > comparedPairsMax) return true;
-        const key = latin1(change.key);
+        const key = bytesToLatin1(change.key);
         for (const w of watchers.values()) if (rev >= w.nextRev && covers(w, key)) return true;
       }
     return false;
@@ -99,7 +99,7 @@ export class Announcer {
 
   /** Whether so much waits to be told that nothing more may be written. */
   get isFull(): boolean {
-    return this.#untoldChanges >= untoldChangesMax || this.#untoldBytes >= untoldBytesMax;
+    return this.#pendingChanges >= pendingWatchChangesMax || this.#pendingBytes >= pendingWatchBytesMax;
   }
 
   get isHeld(): boolean {
@@ -110,7 +110,7 @@ export class Announcer {
     this.#joined ??= [];
   }
 
-  letGo(): void {
+  releaseHold(): void {
     this.#joined = undefined;
     this.#gathered = [];
   }
@@ -120,17 +120,17 @@ export class Announcer {
     this.#joined?.push(w);
   }
 
-  gather(changes: readonly Change[]): void {
-    for (const change of changes) if (this.#synced.has(latin1(change.key))) this.#gathered.push(change);
+  gather(changes: readonly WrittenKeyChange[]): void {
+    for (const change of changes) if (this.#synced.has(bytesToLatin1(change.key))) this.#gathered.push(change);
   }
 
-  notify(changes: readonly Change[], rev: number): void {
+  notify(changes: readonly WrittenKeyChange[], rev: number): void {
     const gathered = this.#gathered;
     this.#gathered = [];
-    if (this.#joined !== undefined) this.#sendBack(this.#joined, rev);
+    if (this.#joined !== undefined) this.#markUnsynced(this.#joined, rev);
     const only = changes[0];
-    if (this.#work === undefined && this.#rest === undefined && changes.length === 1 && gathered.length === 0 && only !== undefined) {
-      this.#tellOne(only, rev);
+    if (this.#work === undefined && this.#pause === undefined && changes.length === 1 && gathered.length === 0 && only !== undefined) {
+      this.#notifySingleChange(only, rev);
       return;
     }
     this.gather(changes);
@@ -140,7 +140,7 @@ export class Announcer {
   }
 
   /** Makes watchers that became synced while the revision was written read it from the log. */
-  #sendBack(joined: readonly Watcher[], rev: number): void {
+  #markUnsynced(joined: readonly Watcher[], rev: number): void {
     this.#joined = undefined;
     for (const w of joined) {
       if (w.state !== 'synced' || w.nextRev > rev) continue;
@@ -153,13 +153,13 @@ export class Announcer {
    * Whether the watcher wants a previous value that is being fetched from another member. It then reads the log from `fromRev`, the
    * first revision that it has not been sent, and waits there.
    */
-  #awaitsPrevious(w: Watcher, events: ChangeEvents, fromRev: number): boolean {
+  #awaitsPrevious(w: Watcher, events: SharedWatchEvents, fromRev: number): boolean {
     if (!w.prevKv) return false;
     try {
       events.list(true);
       return false;
     } catch (error) {
-      if (!(error instanceof AwaitedRowError)) throw error;
+      if (!(error instanceof RowRepairPendingError)) throw error;
     }
     if (w.state !== 'synced') return true;
     w.news = undefined;
@@ -170,83 +170,83 @@ export class Announcer {
   }
 
   /** Tells of a single change. Watchers with the same options share one list of events. */
-  #tellOne(change: Change, rev: number): void {
+  #notifySingleChange(change: WrittenKeyChange, rev: number): void {
     const found = this.#found;
-    this.#synced.find(latin1(change.key), found);
+    this.#synced.find(bytesToLatin1(change.key), found);
     if (found.length === 0) return;
-    const events = new ChangeEvents(this.#hub, change, rev);
-    const tell: Tell = (w) => {
+    const events = new SharedWatchEvents(this.#hub, change, rev);
+    const tell: NotifyWatcher = (w) => {
       if (rev < w.nextRev || !w.wants(change.tombstone)) return 0;
       if (this.#awaitsPrevious(w, events, rev)) return 0;
       this.#hub.send(w, events.list(w.prevKv), rev);
       return 1;
     };
     if (found.length > watchersPerStep) {
-      this.#telling = [{ changes: [change], rev }];
-      this.#begin(this.#tell(found.slice(), tell));
+      this.#notifying = [{ changes: [change], rev }];
+      this.#begin(this.#notifyWatchers(found.slice(), tell));
     } else for (const w of found) tell(w);
   }
 
-  #add(changes: readonly Change[], rev: number): void {
+  #add(changes: readonly WrittenKeyChange[], rev: number): void {
     if (changes.length === 0) return;
     const wasFull = this.isFull;
-    this.#untold.push({ changes, rev });
-    this.#untoldChanges += changes.length;
-    for (const { key, kv } of changes) this.#untoldBytes += key.length + kv.length;
+    this.#pending.push({ changes, rev });
+    this.#pendingChanges += changes.length;
+    for (const { key, kv } of changes) this.#pendingBytes += key.length + kv.length;
     // A caller that did not wait, such as a member that stops, waits here. The store already has
     // this revision, so it must count as owed before a progress request is answered.
     if (wasFull) this.#finish();
-    else if (this.#work === undefined && (this.#rest === undefined || this.isFull)) this.#goOn();
+    else if (this.#work === undefined && (this.#pause === undefined || this.isFull)) this.#resume();
   }
 
-  #begin(first: Work): void {
+  #begin(first: CooperativeTask): void {
     this.#work = this.#rounds(first);
     this.#turns.run(this.#work);
   }
 
-  readonly #goOn = (): void => {
-    this.#rest?.cancel();
-    this.#rest = undefined;
-    if (this.#untold.length > 0) this.#begin(this.#round());
+  readonly #resume = (): void => {
+    this.#pause?.cancel();
+    this.#pause = undefined;
+    if (this.#pending.length > 0) this.#begin(this.#round());
   };
 
   #finish(): void {
-    while (this.owedRev !== Infinity) {
-      if (this.#work === undefined) this.#goOn();
+    while (this.firstUndeliveredRev !== Infinity) {
+      if (this.#work === undefined) this.#resume();
       while (this.#work?.next().done === false);
     }
   }
 
   /** Tells of everything that has been written, also while it works. */
-  *#rounds(first: Work): Work {
+  *#rounds(first: CooperativeTask): CooperativeTask {
     let tookMs: number;
     let round = first;
     do {
       const beganMs = this.#clock.mono();
       yield* round;
-      this.#telling = noRevisions;
+      this.#notifying = noRevisions;
       yield* this.#hub.answerProgress();
       tookMs = this.#clock.mono() - beganMs;
       round = this.#round();
-    } while (this.#untold.length > 0 && (tookMs <= longRoundMs || this.isFull));
+    } while (this.#pending.length > 0 && (tookMs <= longRoundMs || this.isFull));
     this.#work = undefined;
-    if (tookMs > longRoundMs) this.#rest = this.#clock.after(Math.min(3 * tookMs, restMsMax), this.#goOn);
+    if (tookMs > longRoundMs) this.#pause = this.#clock.after(Math.min(3 * tookMs, watchNotifierPauseMsMax), this.#resume);
   }
 
   /** Tells each watcher of all revisions that wait. */
-  *#round(): Work {
-    const revisions = this.#untold;
-    this.#telling = revisions;
-    this.#untold = [];
-    this.#untoldChanges = 0;
-    this.#untoldBytes = 0;
+  *#round(): CooperativeTask {
+    const revisions = this.#pending;
+    this.#notifying = revisions;
+    this.#pending = [];
+    this.#pendingChanges = 0;
+    this.#pendingBytes = 0;
     const touched: Watcher[] = [];
     const found: Watcher[] = [];
     let looked = 0;
     for (const { changes, rev } of revisions)
       for (const change of changes) {
-        this.#synced.find(latin1(change.key), found);
-        const events = new ChangeEvents(this.#hub, change, rev);
+        this.#synced.find(bytesToLatin1(change.key), found);
+        const events = new SharedWatchEvents(this.#hub, change, rev);
         for (const w of found) {
           if (++looked % watchersPerStep === 0) yield;
           if (rev < w.nextRev || !w.wants(change.tombstone)) continue;
@@ -256,7 +256,7 @@ export class Announcer {
         }
       }
     const lastRev = revisions.at(-1)?.rev ?? 0;
-    yield* this.#tell(touched, (w) => {
+    yield* this.#notifyWatchers(touched, (w) => {
       const { news } = w;
       w.news = undefined;
       if (news === undefined) return 0;
@@ -268,10 +268,10 @@ export class Announcer {
     });
   }
 
-  *#tell(watchers: readonly Watcher[], tell: Tell): Work {
+  *#notifyWatchers(watchers: readonly Watcher[], tell: NotifyWatcher): CooperativeTask {
     let told = 0;
     let events = 0;
-    for (const some of watchers.length > watchersPerStep ? yield* byStream(watchers) : [watchers])
+    for (const some of watchers.length > watchersPerStep ? yield* groupByStream(watchers) : [watchers])
       for (const w of some) {
         events += tell(w);
         if (++told < watchersPerStep && events < eventsPerStep) continue;
@@ -282,12 +282,12 @@ export class Announcer {
   }
 
   close(): void {
-    this.#rest?.cancel();
-    this.#rest = undefined;
-    this.#untold = [];
+    this.#pause?.cancel();
+    this.#pause = undefined;
+    this.#pending = [];
     this.#turns.close();
     this.#work = undefined;
-    this.#telling = noRevisions;
+    this.#notifying = noRevisions;
   }
 }
 
@@ -299,7 +299,7 @@ function covers(w: Watcher, key: string): boolean {
  * Divides watchers by their streams. The messages of one stream then follow each other and share
  * DATA frames, which a client reads with less work than many small ones.
  */
-function* byStream(watchers: readonly Watcher[]): Generator<undefined, Iterable<readonly Watcher[]>, undefined> {
+function* groupByStream(watchers: readonly Watcher[]): Generator<undefined, Iterable<readonly Watcher[]>, undefined> {
   const streams = new Map<WatchStream, Watcher[]>();
   let looked = 0;
   for (const w of watchers) {

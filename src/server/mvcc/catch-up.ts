@@ -8,51 +8,51 @@
  * all history does not delay one which missed a second.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { Row, RowScan } from '../../store/backend.ts';
-import { keyValueFields } from '../../store/revlog/format.ts';
+import type { RevisionRow, RowScan } from '../../store/backend.ts';
+import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
-import { encodeDeleteEvent, rowKey, rowKeyText } from './key-value.ts';
-import { SliceBudget, sliceMs } from './slices.ts';
-import { AwaitedRowError, awaitedRowMs, type WatchEvent } from './types.ts';
-import type { HistorySource, WatchHub } from './watch-hub.ts';
-import { bucketRevs, WaitingWatchers } from './waiting-watchers.ts';
+import { encodeDeleteEvent, readRowKey, readRowKeyAsLatin1 } from './key-value.ts';
+import { TimeSliceBudget, timeSliceMs } from './slices.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type WatchEvent } from './types.ts';
+import type { WatchHistorySource, WatchHub } from './watch-hub.ts';
+import { watcherBucketRevisions, UnsyncedWatcherQueue } from './waiting-watchers.ts';
 import { WatchMatcher } from './watch-matcher.ts';
-import { eventBytes, type Watcher } from './watcher.ts';
+import { watchEventBytes, type Watcher } from './watcher.ts';
 
 /**
  * Maximum number of watchers in one pass. It limits the deliveries that the end of a pass makes in
  * one turn.
  */
-export const watchersPerPassMax = 512;
+export const catchUpWatchersPerPassMax = 512;
 /**
  * Maximum number of concurrent passes: three for watchers of the newest revisions, one for those of
  * the oldest.
  */
-export const passesMax = 4;
+export const catchUpPassesMax = 4;
 /** Maximum number of distinct revisions in one delivery, as in etcd. */
-export const revisionsPerBatchMax = 1000;
+export const watchBatchRevisionsMax = 1000;
 /**
  * Bytes gathered for one watcher before they are delivered, at the next revision boundary. Without
  * this limit, a pass over large values could fill the memory. etcd has no such limit, and some
  * clients expect all missed events in one response, so it is higher than what watchers usually
  * miss.
  */
-export const batchBytesMax = 16 << 20;
+export const watchBatchBytesMax = 16 << 20;
 /** Bytes gathered in a pass before everything is delivered, at the next revision boundary. */
-export const passBytesMax = 32 << 20;
+export const catchUpPassBytesMax = 32 << 20;
 
-export class CatchUp {
+export class UnsyncedWatcherCatchUp {
   readonly #clock: Clock;
   readonly #hub: WatchHub;
-  readonly #store: HistorySource;
-  readonly #waiting = new WaitingWatchers();
-  #passes: CatchUpPass[] = [];
+  readonly #store: WatchHistorySource;
+  readonly #waiting = new UnsyncedWatcherQueue();
+  #passes: WatcherCatchUpPass[] = [];
   #scheduled = false;
   #closed = false;
   /** True after a pass met a damaged row, which is being fetched from another member. */
   #awaitsRow = false;
 
-  constructor(options: { clock: Clock; hub: WatchHub; store: HistorySource }) {
+  constructor(options: { clock: Clock; hub: WatchHub; store: WatchHistorySource }) {
     this.#clock = options.clock;
     this.#hub = options.hub;
     this.#store = options.store;
@@ -92,7 +92,7 @@ export class CatchUp {
   #schedule(): void {
     if (this.#scheduled || this.#closed) return;
     this.#scheduled = true;
-    if (this.#awaitsRow) this.#clock.after(awaitedRowMs, this.#run);
+    if (this.#awaitsRow) this.#clock.after(rowRepairRetryMs, this.#run);
     else this.#clock.defer(this.#run);
     this.#awaitsRow = false;
   }
@@ -100,7 +100,7 @@ export class CatchUp {
   readonly #run = (): void => {
     this.#scheduled = false;
     if (this.#closed) return;
-    const until = this.#clock.mono() + sliceMs;
+    const until = this.#clock.mono() + timeSliceMs;
     do {
       this.#beginPasses();
       // Run the first pass for one slice, then put it at the end of the queue.
@@ -116,11 +116,11 @@ export class CatchUp {
    * damaged row that is being fetched, or when its scan was closed because it had been idle for too
    * long; its watchers then wait for another pass
    */
-  #work(pass: CatchUpPass, until: number): boolean {
+  #work(pass: WatcherCatchUpPass, until: number): boolean {
     try {
       return pass.slice(until);
     } catch (error) {
-      this.#awaitsRow = error instanceof AwaitedRowError;
+      this.#awaitsRow = error instanceof RowRepairPendingError;
       if (!this.#awaitsRow && !(error instanceof SnapshotExpiredError)) throw error;
       for (const w of pass.abandon()) this.#waiting.add(w);
       return true;
@@ -128,11 +128,11 @@ export class CatchUp {
   }
 
   #beginPasses(): void {
-    while (this.#waiting.size > 0 && this.#passes.length < passesMax) {
-      const members = this.#cluster(this.#passes.length === passesMax - 1 ? 'oldest' : 'newest');
+    while (this.#waiting.size > 0 && this.#passes.length < catchUpPassesMax) {
+      const members = this.#takeNextGroup(this.#passes.length === catchUpPassesMax - 1 ? 'oldest' : 'newest');
       // None of these watchers had anything to read. Check further ones in the next turn.
       if (members.length === 0) return;
-      this.#passes.push(new CatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members }));
+      this.#passes.push(new WatcherCatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members }));
     }
   }
 
@@ -141,16 +141,16 @@ export class CatchUp {
    * newest. A watcher that cannot read now moves to another group: its revision is compacted or in
    * the future, or its stream is blocked.
    */
-  #cluster(end: 'oldest' | 'newest'): Watcher[] {
+  #takeNextGroup(end: 'oldest' | 'newest'): Watcher[] {
     const { currentRev, compactRev } = this.#store;
     const members: Watcher[] = [];
     let reach = 0;
-    for (let looked = 0; looked < watchersPerPassMax; looked++) {
+    for (let looked = 0; looked < catchUpWatchersPerPassMax; looked++) {
       const w = this.#waiting.peek(end);
       if (w === undefined) break;
       const ahead = w.nextRev > currentRev || w.stream.blocked;
       if (!ahead && w.nextRev >= compactRev) {
-        if (members.length === 0) reach = end === 'oldest' ? 0 : w.nextRev - Math.max(bucketRevs, currentRev - w.nextRev);
+        if (members.length === 0) reach = end === 'oldest' ? 0 : w.nextRev - Math.max(watcherBucketRevisions, currentRev - w.nextRev);
         if (w.nextRev < reach) break;
         members.push(w);
       }
@@ -162,7 +162,7 @@ export class CatchUp {
   }
 }
 
-export class CatchUpPass {
+export class WatcherCatchUpPass {
   readonly #clock: Clock;
   readonly #hub: WatchHub;
   readonly #matcher = new WatchMatcher<Watcher>();
@@ -174,7 +174,7 @@ export class CatchUpPass {
   #bytes = 0;
   #main = 0;
 
-  constructor(options: { clock: Clock; hub: WatchHub; store: HistorySource; members: readonly Watcher[] }) {
+  constructor(options: { clock: Clock; hub: WatchHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#clock = options.clock;
     this.#hub = options.hub;
     this.#members = new Set(options.members);
@@ -193,7 +193,7 @@ export class CatchUpPass {
 
   /** @returns true when the pass is over and its watchers are in other groups */
   slice(until: number): boolean {
-    const budget = new SliceBudget(this.#clock, until);
+    const budget = new TimeSliceBudget(this.#clock, until);
     while (this.#members.size > 0) {
       const row = this.#scan.next();
       if (row === undefined && this.#scan.isPaused === true) {
@@ -202,7 +202,7 @@ export class CatchUpPass {
       }
       if (row === undefined) break;
       if (row.main !== this.#main) {
-        if (this.#bytes >= passBytesMax) this.#flushAll(row.main);
+        if (this.#bytes >= catchUpPassBytesMax) this.#flushAll(row.main);
         this.#main = row.main;
       }
       this.#match(row);
@@ -233,19 +233,19 @@ export class CatchUpPass {
     return members;
   }
 
-  #match(row: Row): void {
+  #match(row: RevisionRow): void {
     const found = this.#found;
-    this.#matcher.find(rowKeyText(row.value), found);
+    this.#matcher.find(readRowKeyAsLatin1(row.value), found);
     if (found.length === 0) return;
     let plain: WatchEvent | undefined;
     let withPrevious: WatchEvent | undefined;
     for (const w of found) {
       if (row.main < w.nextRev || !w.wants(row.tombstone)) continue;
-      if (w.batch !== undefined && w.batchLastRev !== row.main && (w.batchRevs >= revisionsPerBatchMax || w.batchBytes >= batchBytesMax)) {
+      if (w.batch !== undefined && w.batchLastRev !== row.main && (w.batchRevs >= watchBatchRevisionsMax || w.batchBytes >= watchBatchBytesMax)) {
         if (!this.#flush(w, row.main)) continue;
       }
       const event = w.prevKv ? (withPrevious ??= this.#event(row, true)) : (plain ??= this.#event(row, false));
-      const bytes = eventBytes(event);
+      const bytes = watchEventBytes(event);
       w.batchBytes += bytes;
       this.#bytes += bytes;
       if (w.batch === undefined) w.batch = [event];
@@ -257,13 +257,13 @@ export class CatchUpPass {
     }
   }
 
-  #event(row: Row, prevKv: boolean): WatchEvent {
-    const key = rowKey(row.value);
+  #event(row: RevisionRow, prevKv: boolean): WatchEvent {
+    const key = readRowKey(row.value);
     const modRev = row.main;
     if (row.tombstone) {
       return { type: 'delete', kv: encodeDeleteEvent(key, modRev), modRev, prevKv: prevKv ? this.#hub.previous(key, modRev) : undefined };
     }
-    const hasPrevious = prevKv && keyValueFields(row.value).createRevision !== modRev;
+    const hasPrevious = prevKv && readKeyValueFields(row.value).createRevision !== modRev;
     return { type: 'put', kv: row.value, modRev, prevKv: hasPrevious ? this.#hub.previous(key, modRev) : undefined };
   }
 

@@ -1,30 +1,30 @@
 /** The events of one change. They are created for the first watcher and shared by all. */
 import { encodeDeleteEvent } from './key-value.ts';
-import { News } from './news.ts';
+import { PendingWatchEvents } from './news.ts';
 import type { WatchEvent } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
-import type { Change } from './write-txn.ts';
+import type { WrittenKeyChange } from './write-txn.ts';
 
-export class ChangeEvents {
+export class SharedWatchEvents {
   readonly #hub: Pick<WatchHub, 'previous'>;
-  readonly #change: Change;
+  readonly #change: WrittenKeyChange;
   readonly #rev: number;
   #plain: readonly WatchEvent[] | undefined;
   #withPrevious: readonly WatchEvent[] | undefined;
-  #first: News | undefined;
-  #firstWithPrevious: News | undefined;
+  #first: PendingWatchEvents | undefined;
+  #firstWithPrevious: PendingWatchEvents | undefined;
 
-  constructor(hub: Pick<WatchHub, 'previous'>, change: Change, rev: number) {
+  constructor(hub: Pick<WatchHub, 'previous'>, change: WrittenKeyChange, rev: number) {
     this.#hub = hub;
     this.#change = change;
     this.#rev = rev;
   }
 
   /** Adds the event to the news that a watcher is about to get. */
-  after(news: News | undefined, prevKv: boolean): News {
+  after(news: PendingWatchEvents | undefined, prevKv: boolean): PendingWatchEvents {
     const event = this.list(prevKv)[0] as WatchEvent;
     if (news !== undefined) return news.with(event);
-    return prevKv ? (this.#firstWithPrevious ??= new News(undefined, event)) : (this.#first ??= new News(undefined, event));
+    return prevKv ? (this.#firstWithPrevious ??= new PendingWatchEvents(undefined, event)) : (this.#first ??= new PendingWatchEvents(undefined, event));
   }
 
   list(prevKv: boolean): readonly WatchEvent[] {

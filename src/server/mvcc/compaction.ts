@@ -19,23 +19,23 @@
  * the size of the store, and new keys cost only their reading. A compaction that makes a hash is an exception: the hash covers every
  * row up to the compacted revision, so the whole store is read.
  */
-import { fromLatin1, utf8 } from '../../base/bytes.ts';
+import { latin1ToBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { failpointThen } from '../../base/failpoint.ts';
-import { must } from '../../base/invariant.ts';
+import { failpointWithCallback } from '../../base/failpoint.ts';
+import { mustExist } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
-import type { Backend, CorruptError, Revision, Row, RowScan } from '../../store/backend.ts';
-import { databaseSize } from '../../store/logged-defragment.ts';
-import { revisionKey } from '../../store/bbolt/revision-key.ts';
+import type { Backend, StoreCorruptError, Revision, RevisionRow, RowScan } from '../../store/backend.ts';
+import { databaseSizeLogFields } from '../../store/logged-defragment.ts';
+import { encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
 import { KvHasher } from './hash.ts';
-import { IndexSweep, sweptVersions } from './index-sweep.ts';
-import { createsKey, rowKeyText } from './key-value.ts';
-import type { ReaderPins } from './reader-pins.ts';
-import { type ReadRow, RowsByKey } from './rows-by-key.ts';
-import { SliceBudget, sliceMs } from './slices.ts';
-import { AwaitedRowError, awaitedRowMs, type HashResult, type ReportDamage } from './types.ts';
+import { CompactionIndexSweep, indexSweepVersionsPerStep } from './index-sweep.ts';
+import { isKeyCreationRow, readRowKeyAsLatin1 } from './key-value.ts';
+import type { ReadRevisionPins } from './reader-pins.ts';
+import { type CompactionRow, CompactionRowSorter } from './rows-by-key.ts';
+import { TimeSliceBudget, timeSliceMs } from './slices.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type HashResult, type ReportCorruptRow } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
 
 /**
@@ -48,9 +48,9 @@ const scanMsMax = 5000;
  * Length of a slice that deletes rows, ms. Such slices follow one another for seconds, and a request of a
  * client takes several turns of the event loop between them.
  */
-const cleaningMs = 1;
+const deleteSliceMs = 1;
 /** Time between two looks at watchers that wait for events. */
-const untoldMs = 10;
+const watcherPollMs = 10;
 /** Time between two looks at a busy store. */
 const busyMs = 50;
 /**
@@ -63,14 +63,14 @@ const busyMsMax = 1000;
 const passedRowShare = 1 / 16;
 
 /** Keys in the `meta` bucket, as in etcd. */
-export const scheduledCompactKey = utf8('scheduledCompactRev');
-export const finishedCompactKey = utf8('finishedCompactRev');
+export const scheduledCompactKey = utf8Bytes('scheduledCompactRev');
+export const finishedCompactKey = utf8Bytes('finishedCompactRev');
 
 export interface CompactionOptions {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly log: Log;
-  readonly pins: ReaderPins;
+  readonly pins: ReadRevisionPins;
   readonly watchers: Pick<WatchHub, 'toldRev'>;
   readonly rev: number;
   /**
@@ -82,7 +82,7 @@ export interface CompactionOptions {
   /** Number of rows read, or looked at again, between two pauses. */
   readonly batchRows: number;
   /** Reports a damaged row. If this returns, the compaction passes over the row. */
-  readonly damaged: ReportDamage;
+  readonly damaged: ReportCorruptRow;
   readonly sleepMs: number;
   /** Reports how long each slice of work held the event loop, in ms. */
   readonly paused: (ms: number) => void;
@@ -100,10 +100,10 @@ type Step = (next: () => void) => void;
 /** What a slice of a batch ended with. */
 type SliceEnd = 'out of time' | 'awaits a row' | 'batch full' | 'all rows';
 
-const reach =
+const failpointStep =
   (point: string): Step =>
   (next) => {
-    failpointThen(point, next);
+    failpointWithCallback(point, next);
   };
 
 export class Compaction {
@@ -114,16 +114,16 @@ export class Compaction {
   #scan: RowScan | undefined;
   #scanOpenedMs = 0;
   /** Rows that were read and may have to be deleted. */
-  readonly #changed = new RowsByKey();
+  readonly #changed = new CompactionRowSorter();
   /** Rows of the current revision that have created their keys, and are not among those. */
-  readonly #created: Row[] = [];
+  readonly #created: RevisionRow[] = [];
   /** Whether the changed rows are looked at now, or more are read. */
   #isCleaning = false;
   #hasReadAll = false;
   /** Whether the scan has passed over a damaged row, which only the index can then find. */
-  #hasPassedDamage = false;
+  #hasSkippedCorruptRow = false;
   /** Follows the scan, if that has passed over a damaged row. */
-  #sweep: IndexSweep | undefined;
+  #sweep: CompactionIndexSweep | undefined;
   /** The last row that was read. */
   #main: number;
   /** Up to this revision, each key has at most one version. */
@@ -132,7 +132,7 @@ export class Compaction {
   #timer: Timer | undefined;
   #stopped = false;
   #rows = 0;
-  #killsInBatch = 0;
+  #deletesInBatch = 0;
 
   constructor(options: CompactionOptions) {
     this.rev = options.rev;
@@ -144,7 +144,7 @@ export class Compaction {
 
   /** Must be called after the scheduled mark was set. */
   start(): void {
-    this.#goOn();
+    this.#resume();
   }
 
   /** Stops the work. The marks differ then, so the next start continues it. */
@@ -155,10 +155,10 @@ export class Compaction {
     this.#scan = undefined;
   }
 
-  readonly #goOn = (): void => {
+  readonly #resume = (): void => {
     if (this.#stopped) return;
     const step = this.#steps.next();
-    if (step.done !== true) step.value(this.#goOn);
+    if (step.done !== true) step.value(this.#resume);
   };
 
   *#run(): Generator<Step, void, undefined> {
@@ -174,29 +174,29 @@ export class Compaction {
     let kills = 0;
     // The commit must contain only whole entries, so wait for the end of this turn.
     yield nextTurn;
-    yield reach('compactBeforeCommitScheduledCompact');
+    yield failpointStep('compactBeforeCommitScheduledCompact');
     yield commit;
-    yield reach('compactAfterCommitScheduledCompact');
+    yield failpointStep('compactAfterCommitScheduledCompact');
     yield (next) => pins.whenNoneBelow(this.rev, next);
     // Synced watchers that still wait for their events need the former values.
-    while (watchers.toldRev < this.rev) yield sleep(untoldMs);
+    while (watchers.toldRev < this.rev) yield sleep(watcherPollMs);
 
     this.#openScan();
     for (;;) {
       this.#rows = 0;
-      this.#killsInBatch = 0;
-      yield reach('compactAfterAcquiredBatchTxLock');
+      this.#deletesInBatch = 0;
+      yield failpointStep('compactAfterAcquiredBatchTxLock');
       let end = this.#slice();
       for (; end === 'out of time'; end = this.#slice()) yield nextTurn;
-      kills += this.#killsInBatch;
-      killed(this.#killsInBatch);
+      kills += this.#deletesInBatch;
+      killed(this.#deletesInBatch);
       if (end === 'all rows') break;
-      if (end === 'awaits a row') yield sleep(awaitedRowMs);
+      if (end === 'awaits a row') yield sleep(rowRepairRetryMs);
       else {
-        if (this.#killsInBatch > 0) {
-          yield reach('compactBeforeCommitBatch');
+        if (this.#deletesInBatch > 0) {
+          yield failpointStep('compactBeforeCommitBatch');
           yield commit;
-          yield reach('compactAfterCommitBatch');
+          yield failpointStep('compactAfterCommitBatch');
         }
         yield sleep(sleepMs);
         // A compaction changes pages of the index all over the store, faster than a disk writes them.
@@ -207,16 +207,16 @@ export class Compaction {
     this.#scan?.close();
     this.#scan = undefined;
 
-    yield reach('compactBeforeSetFinishedCompact');
-    backend.put('meta', finishedCompactKey, revisionKey(this.rev, 0));
-    yield reach('compactAfterSetFinishedCompact');
+    yield failpointStep('compactBeforeSetFinishedCompact');
+    backend.put('meta', finishedCompactKey, encodeRevisionKey(this.rev, 0));
+    yield failpointStep('compactAfterSetFinishedCompact');
     const hash = this.#hasher?.result();
     log.info('finished scheduled compaction', {
       'compact-revision': this.rev,
       took: formatDuration(clock.mono() - startedMs),
       'number-of-keys-compacted': kills,
       ...(hash === undefined ? {} : { hash: hash.hash }),
-      ...databaseSize(backend),
+      ...databaseSizeLogFields(backend),
     });
     finished(hash);
     yield commit;
@@ -231,10 +231,10 @@ export class Compaction {
     this.#scan?.close();
     this.#scanOpenedMs = this.#options.clock.mono();
     const { backend, damaged } = this.#options;
-    const onCorrupt = (error: CorruptError): void => {
-      if (damaged(error) === true) throw new AwaitedRowError(error.message, { cause: error });
+    const onCorrupt = (error: StoreCorruptError): void => {
+      if (damaged(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
       // A row that no member has stays only while a reader sees it.
-      this.#hasPassedDamage = true;
+      this.#hasSkippedCorruptRow = true;
     };
     return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true }));
   }
@@ -244,16 +244,16 @@ export class Compaction {
     const { clock, paused } = this.#options;
     const start = clock.mono();
     try {
-      return this.#visit(new SliceBudget(clock, start + (this.#isCleaning ? cleaningMs : sliceMs)));
+      return this.#visit(new TimeSliceBudget(clock, start + (this.#isCleaning ? deleteSliceMs : timeSliceMs)));
     } catch (error) {
-      if (error instanceof AwaitedRowError) return 'awaits a row';
+      if (error instanceof RowRepairPendingError) return 'awaits a row';
       throw error;
     } finally {
       paused(clock.mono() - start);
     }
   }
 
-  #visit(budget: SliceBudget): SliceEnd {
+  #visit(budget: TimeSliceBudget): SliceEnd {
     while (this.#rows < this.#options.batchRows) {
       const end = this.#isCleaning ? this.#clean(budget) : this.#read(budget);
       if (end !== undefined) return end;
@@ -262,7 +262,7 @@ export class Compaction {
   }
 
   /** Reads a row. A hash needs to know at once whether it stays. */
-  #read(budget: SliceBudget): SliceEnd | undefined {
+  #read(budget: TimeSliceBudget): SliceEnd | undefined {
     const { scan, row } = this.#next();
     if (row === undefined && scan.isPaused !== true) {
       this.#isCleaning = this.#hasReadAll = true;
@@ -278,11 +278,11 @@ export class Compaction {
     return budget.spend(row?.value.length) ? 'out of time' : undefined;
   }
 
-  #take(row: Row): void {
+  #take(row: RevisionRow): void {
     if (this.#hasher !== undefined) {
-      this.#hasher.add(row, this.#keeps({ ...row, key: rowKeyText(row.value) }));
+      this.#hasher.add(row, this.#keeps({ ...row, key: readRowKeyAsLatin1(row.value) }));
       this.#rows++;
-    } else if (createsKey(row.value)) {
+    } else if (isKeyCreationRow(row.value)) {
       this.#created.push(row);
       this.#rows += passedRowShare;
     } else {
@@ -294,10 +294,10 @@ export class Compaction {
     }
   }
 
-  #clean(budget: SliceBudget): SliceEnd | undefined {
+  #clean(budget: TimeSliceBudget): SliceEnd | undefined {
     const row = this.#changed.first;
     if (row === undefined) {
-      if (this.#hasReadAll) return this.#hasPassedDamage ? this.#sweepIndex(budget) : 'all rows';
+      if (this.#hasReadAll) return this.#hasSkippedCorruptRow ? this.#sweepIndex(budget) : 'all rows';
       this.#isCleaning = false;
       return undefined;
     }
@@ -308,10 +308,10 @@ export class Compaction {
     return budget.isSpent() ? 'out of time' : undefined;
   }
 
-  #sweepIndex(budget: SliceBudget): SliceEnd | undefined {
-    this.#sweep ??= new IndexSweep(this.#options.backend, this.rev, (key, revision) => this.#kill(key, revision));
+  #sweepIndex(budget: TimeSliceBudget): SliceEnd | undefined {
+    this.#sweep ??= new CompactionIndexSweep(this.#options.backend, this.rev, (key, revision) => this.#deleteRow(key, revision));
     if (!this.#sweep.step()) return 'all rows';
-    this.#rows += sweptVersions * passedRowShare;
+    this.#rows += indexSweepVersionsPerStep * passedRowShare;
     return budget.isSpent() ? 'out of time' : undefined;
   }
 
@@ -320,32 +320,32 @@ export class Compaction {
    * before the scan, or the one that created the key. All are deleted in the same turn, so that a commit
    * contains all deletions. @returns whether the row stays
    */
-  #keeps(row: ReadRow): boolean {
+  #keeps(row: CompactionRow): boolean {
     const { backend } = this.#options;
-    const key = fromLatin1(row.key);
+    const key = latin1ToBytes(row.key);
     // A compaction with a hash has already met every older row that is intact.
-    const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasPassedDamage;
+    const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasSkippedCorruptRow;
     if (mayHaveOlder)
       // There are several only behind a damaged row, which the scan has passed over.
       for (let older = backend.visible(key, row.main - 1); older !== undefined; older = backend.visible(key, older.main - 1))
-        this.#kill(key, older);
+        this.#deleteRow(key, older);
     const newest = row.tombstone ? undefined : backend.visible(key, this.rev);
     const keeps = row.tombstone ? row.main === this.rev : newest?.main === row.main && newest.sub === row.sub;
-    if (!keeps) this.#kill(key, row);
+    if (!keeps) this.#deleteRow(key, row);
     return keeps;
   }
 
-  #kill(key: Uint8Array, revision: Revision): void {
+  #deleteRow(key: Uint8Array, revision: Revision): void {
     this.#options.backend.kill(key, revision);
-    this.#killsInBatch++;
+    this.#deletesInBatch++;
   }
 
   /**
    * Returns the next row, and the scan that it comes from. If the scan was closed because it had
    * been idle for too long, a new one continues.
    */
-  #next(): { readonly scan: RowScan; readonly row: Row | undefined } {
-    const scan = must(this.#scan, 'a compaction that works has a scan');
+  #next(): { readonly scan: RowScan; readonly row: RevisionRow | undefined } {
+    const scan = mustExist(this.#scan, 'a compaction that works has a scan');
     try {
       return { scan, row: scan.next() };
     } catch (error) {

@@ -12,7 +12,7 @@
  * What is visible at a revision does not change until the revision is compacted, so nothing else
  * invalidates an entry.
  */
-import { fromLatin1, latin1 } from '../../base/bytes.ts';
+import { latin1ToBytes, bytesToLatin1 } from '../../base/bytes.ts';
 
 /**
  * Maximum number of clients whose counts are cached at a time. Beyond it, the client that was idle
@@ -24,23 +24,23 @@ export const countCacheStartsMax = 8;
 /** Shorter ranges are not cached: counting them is cheaper than the cache. */
 export const countCacheKeysMin = 1000;
 
-interface Mark {
+interface CachedCount {
   readonly start: string;
   readonly count: number;
 }
 
 /** A cached count for a range with another start. */
-export interface Neighbour {
+export interface NearestCachedCount {
   readonly start: Uint8Array;
   readonly count: number;
   /** Position of this start relative to the wanted one. */
   readonly side: 'same' | 'below' | 'above';
 }
 
-export class CountCache {
+export class RangeCountCache {
   /** Counts below this are not kept. */
   readonly keysMin: number;
-  readonly #groups = new Map<string, Mark[]>();
+  readonly #groups = new Map<string, CachedCount[]>();
 
   constructor(keysMin = countCacheKeysMin) {
     this.keysMin = keysMin;
@@ -53,7 +53,7 @@ export class CountCache {
     const marks = this.#groups.get(id) ?? [];
     this.#groups.delete(id);
     this.#groups.set(id, marks);
-    const text = latin1(start);
+    const text = bytesToLatin1(start);
     const known = marks.findIndex((m) => m.start === text);
     if (known >= 0) marks.splice(known, 1);
     else if (marks.length === countCacheStartsMax) marks.shift();
@@ -65,12 +65,12 @@ export class CountCache {
   }
 
   /** Finds the cached start nearest to `start`; one before it is preferred to one after it. */
-  find(rev: number, start: Uint8Array, end: Uint8Array): Neighbour | undefined {
+  find(rev: number, start: Uint8Array, end: Uint8Array): NearestCachedCount | undefined {
     const marks = this.#groups.get(groupId(rev, end));
     if (marks === undefined) return undefined;
-    const text = latin1(start);
-    let below: Mark | undefined;
-    let above: Mark | undefined;
+    const text = bytesToLatin1(start);
+    let below: CachedCount | undefined;
+    let above: CachedCount | undefined;
     for (const mark of marks) {
       if (mark.start === text) return { start, count: mark.count, side: 'same' };
       if (mark.start < text) {
@@ -79,7 +79,7 @@ export class CountCache {
     }
     const best = below ?? above;
     if (best === undefined) return undefined;
-    return { start: fromLatin1(best.start), count: best.count, side: best === below ? 'below' : 'above' };
+    return { start: latin1ToBytes(best.start), count: best.count, side: best === below ? 'below' : 'above' };
   }
 
   /** Removes counts at revisions below the new compacted revision. */
@@ -93,5 +93,5 @@ export class CountCache {
 }
 
 function groupId(rev: number, end: Uint8Array): string {
-  return `${String(rev)}:${latin1(end)}`;
+  return `${String(rev)}:${bytesToLatin1(end)}`;
 }

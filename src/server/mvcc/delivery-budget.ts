@@ -1,12 +1,12 @@
 /** Limits the time that one turn spends on notifying watchers. */
 import type { Clock } from '../../base/clock.ts';
-import { sliceMs } from './slices.ts';
+import { timeSliceMs } from './slices.ts';
 
 /** Events, and deliveries, between two looks at the clock; they take up to 0.5 ms. */
-const eventsPerLook = 1000;
-const deliveriesPerLook = 64;
+const eventsPerClockCheck = 1000;
+const deliveriesPerClockCheck = 64;
 
-export class DeliveryBudget {
+export class WatchDeliveryTimeBudget {
   readonly #clock: Clock;
   readonly #untilMs: number;
   #deliveries = 0;
@@ -15,7 +15,7 @@ export class DeliveryBudget {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#untilMs = clock.mono() + sliceMs;
+    this.#untilMs = clock.mono() + timeSliceMs;
   }
 
   get isSpent(): boolean {
@@ -25,7 +25,7 @@ export class DeliveryBudget {
   /** Counts a delivery with this many events. */
   spend(events: number): void {
     this.#events += events;
-    if (++this.#deliveries < deliveriesPerLook && this.#events < eventsPerLook) return;
+    if (++this.#deliveries < deliveriesPerClockCheck && this.#events < eventsPerClockCheck) return;
     this.#deliveries = 0;
     this.#events = 0;
     this.#isSpent = this.#clock.mono() >= this.#untilMs;

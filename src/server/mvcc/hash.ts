@@ -23,17 +23,17 @@
  *     … compact 3                               HashKV(3), compacted to 2: "key" + tombstone 3             (tombstone kept: row 2 is left out)
  *
  * etcd has the same two hashes (seen in 3.7.1), and clients get them. Members must not compare
- * them; `peerHashOf` prevents that.
+ * them; `toPeerKvHash` prevents that.
  */
-import { emptyBytes, utf8 } from '../../base/bytes.ts';
+import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import type { Backend, BackendView, BucketName, Row, RowScan } from '../../store/backend.ts';
+import type { Backend, BackendView, BucketName, RevisionRow, RowScan } from '../../store/backend.ts';
 import { bucketNames } from '../../store/backend.ts';
 import type { Clock } from '../../base/clock.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from '../../store/bbolt/revision-key.ts';
-import { rowKey } from './key-value.ts';
-import { SliceBudget, type Sliced } from './slices.ts';
-import type { HashResult, ReportDamage } from './types.ts';
+import { readRowKey } from './key-value.ts';
+import { TimeSliceBudget, type TimeSlicedTask } from './slices.ts';
+import type { HashResult, ReportCorruptRow } from './types.ts';
 
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */
 export const compactionHashesMax = 10;
@@ -47,7 +47,7 @@ const entriesBytesMax = 32 * 1024;
 const scratchKey = Buffer.alloc(tombstoneKeyBytes);
 
 /** Continues a hash with a row, as its key and value lie in etcd's file. */
-export function hashRow(crc: number, row: Row): number {
+export function hashRow(crc: number, row: RevisionRow): number {
   writeRevisionKey(scratchKey, row.main, row.sub);
   return crc32c(crc32c(crc, scratchKey, 0, row.tombstone ? tombstoneKeyBytes : revisionKeyBytes), row.value);
 }
@@ -65,7 +65,7 @@ export class KvHasher {
   constructor(options: { rev: number; compactRev: number }) {
     this.#rev = options.rev;
     this.#compactRev = options.compactRev;
-    this.#strict = this.#lax = crc32c(0, utf8('key'));
+    this.#strict = this.#lax = crc32c(0, utf8Bytes('key'));
   }
 
   /** Whether `add` needs to know if a row of this revision is in the keep set. */
@@ -82,7 +82,7 @@ export class KvHasher {
    * Adds a row; call this in revision order. `kept`: whether it is in the keep set; ignored when
    * `needsKeep` returns false.
    */
-  add(row: Row, kept: boolean): void {
+  add(row: RevisionRow, kept: boolean): void {
     if (row.main > this.#rev) return;
     const droppable = row.main <= this.#compactRev;
     const out = row.tombstone && row.main === this.#compactRev;
@@ -105,14 +105,14 @@ export class KvHasher {
 }
 
 /** Whether this row is what a reader at `rev` sees of its key. */
-export function isVisibleRow(backend: Backend, row: Row, rev: number): boolean {
+export function isRowVisibleAtRevision(backend: Backend, row: RevisionRow, rev: number): boolean {
   if (row.tombstone) return false;
-  const version = backend.visible(rowKey(row.value), rev);
+  const version = backend.visible(readRowKey(row.value), rev);
   return version !== undefined && version.main === row.main && version.sub === row.sub;
 }
 
 /** Computes HashKV at a revision, in slices. */
-export class RevisionHash implements Sliced {
+export class HashKvTask implements TimeSlicedTask {
   readonly #backend: Backend;
   readonly #clock: Clock;
   readonly #rev: number;
@@ -132,7 +132,7 @@ export class RevisionHash implements Sliced {
   }
 
   slice(until: number): boolean {
-    const budget = new SliceBudget(this.#clock, until);
+    const budget = new TimeSliceBudget(this.#clock, until);
     for (;;) {
       const row = this.#scan.next();
       if (row === undefined && this.#scan.isPaused !== true) break;
@@ -144,12 +144,12 @@ export class RevisionHash implements Sliced {
     return true;
   }
 
-  #add(row: Row): void {
+  #add(row: RevisionRow): void {
     const hasher = this.#hasher;
-    const kept = hasher.needsKeep(row.main) && isVisibleRow(this.#backend, row, this.#rev);
+    const kept = hasher.needsKeep(row.main) && isRowVisibleAtRevision(this.#backend, row, this.#rev);
     // Leave out rows that the running compaction is about to delete. Otherwise the hash would
     // depend on the compaction's progress.
-    if (!kept && hasher.lax && row.main <= this.#compactRev && !isVisibleRow(this.#backend, row, this.#compactRev)) return;
+    if (!kept && hasher.lax && row.main <= this.#compactRev && !isRowVisibleAtRevision(this.#backend, row, this.#compactRev)) return;
     hasher.add(row, kept);
   }
 
@@ -160,16 +160,16 @@ export class RevisionHash implements Sliced {
 }
 
 /** Meta keys that differ between members with equal content. */
-const memberKeys = new Set(['consistent_index', 'term', 'storageVersion']);
+const perMemberMetaKeys = new Set(['consistent_index', 'term', 'storageVersion']);
 
 /**
  * Computes the hash of Maintenance.Hash: every bucket in name order, its name and then each key and
  * value in order.
  */
-export class BackendHash implements Sliced {
+export class BackendHashTask implements TimeSlicedTask {
   readonly #clock: Clock;
   readonly #view: BackendView;
-  readonly #damaged: ReportDamage;
+  readonly #reportCorruption: ReportCorruptRow;
   readonly #done: (hash: number) => void;
   readonly #buckets: ((typeof bucketNames)[number] | 'key')[] = [...bucketNames, 'key' as const].sort();
   #crc = 0;
@@ -177,11 +177,11 @@ export class BackendHash implements Sliced {
   #entries: { readonly bucket: BucketName; readonly from: Uint8Array } | undefined;
   #rows: RowScan | undefined;
 
-  constructor(options: { backend: Backend; clock: Clock; damaged: ReportDamage; done: (hash: number) => void }) {
+  constructor(options: { backend: Backend; clock: Clock; damaged: ReportCorruptRow; done: (hash: number) => void }) {
     this.#clock = options.clock;
     this.#done = options.done;
     this.#view = options.backend.view();
-    this.#damaged = options.damaged;
+    this.#reportCorruption = options.damaged;
   }
 
   slice(until: number): boolean {
@@ -193,8 +193,8 @@ export class BackendHash implements Sliced {
       }
       const bucket = this.#buckets.shift();
       if (bucket === undefined) break;
-      this.#crc = crc32c(this.#crc, utf8(bucket));
-      if (bucket === 'key') this.#rows = this.#view.rows({ onCorrupt: (error) => void this.#damaged(error), pauses: true });
+      this.#crc = crc32c(this.#crc, utf8Bytes(bucket));
+      if (bucket === 'key') this.#rows = this.#view.rows({ onCorrupt: (error) => void this.#reportCorruption(error), pauses: true });
       else this.#entries = { bucket, from: emptyBytes };
     }
     this.#view.release();
@@ -207,14 +207,14 @@ export class BackendHash implements Sliced {
     const view = this.#view;
     const { entries, next } = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? { entries: view.entries(bucket), next: undefined };
     for (const [key, value] of entries) {
-      if (bucket === 'meta' && memberKeys.has(Buffer.from(key).toString('latin1'))) continue;
+      if (bucket === 'meta' && perMemberMetaKeys.has(Buffer.from(key).toString('latin1'))) continue;
       this.#crc = crc32c(crc32c(this.#crc, key), value);
     }
     this.#entries = next === undefined ? undefined : { bucket, from: next };
   }
 
   #hashRows(rows: RowScan, until: number): boolean {
-    const budget = new SliceBudget(this.#clock, until);
+    const budget = new TimeSliceBudget(this.#clock, until);
     for (;;) {
       const row = rows.next();
       if (row === undefined && rows.isPaused !== true) break;
@@ -234,7 +234,7 @@ export class BackendHash implements Sliced {
 }
 
 /** The newest hashes made by compactions, oldest first. */
-export class CompactionHashes {
+export class CompactionHashCache {
   #hashes: HashResult[] = [];
 
   get all(): readonly HashResult[] {

@@ -9,7 +9,7 @@
  * upper bound.
  */
 
-export interface Interval {
+export interface KeyInterval {
   readonly keyText: string;
   /** Exclusive; '' = unbounded. */
   readonly endText: string;
@@ -31,7 +31,7 @@ class Node<T> {
   }
 }
 
-export class IntervalTree<T extends Interval> {
+export class IntervalTree<T extends KeyInterval> {
   #root: Node<T> | undefined;
 
   get empty(): boolean {
@@ -54,7 +54,7 @@ export class IntervalTree<T extends Interval> {
 
   /** Whether the range of any item holds `key`. */
   has(key: string): boolean {
-    return isHeld(this.#root, key);
+    return containsKey(this.#root, key);
   }
 
   /** Appends to `out` every item whose range holds `key`. */
@@ -63,10 +63,10 @@ export class IntervalTree<T extends Interval> {
   }
 }
 
-function isHeld(node: Node<unknown> | undefined, key: string): boolean {
+function containsKey(node: Node<unknown> | undefined, key: string): boolean {
   if (node === undefined || (node.maxEnd !== '' && key >= node.maxEnd)) return false;
-  if (isHeld(node.left, key)) return true;
-  return key >= node.start && (node.end === '' || key < node.end || isHeld(node.right, key));
+  if (containsKey(node.left, key)) return true;
+  return key >= node.start && (node.end === '' || key < node.end || containsKey(node.right, key));
 }
 
 function stab<T>(from: Node<T>, key: string, out: T[]): void {
@@ -79,12 +79,12 @@ function stab<T>(from: Node<T>, key: string, out: T[]): void {
   }
 }
 
-function order(item: Interval, node: Node<unknown>): number {
+function order(item: KeyInterval, node: Node<unknown>): number {
   if (item.keyText !== node.start) return item.keyText < node.start ? -1 : 1;
   return item.endText === node.end ? 0 : item.endText < node.end ? -1 : 1;
 }
 
-function insert<T extends Interval>(node: Node<T> | undefined, item: T): Node<T> {
+function insert<T extends KeyInterval>(node: Node<T> | undefined, item: T): Node<T> {
   if (node === undefined) {
     const leaf = new Node<T>(item.keyText, item.endText);
     leaf.members.add(item);
@@ -100,7 +100,7 @@ function insert<T extends Interval>(node: Node<T> | undefined, item: T): Node<T>
   return balance(node);
 }
 
-function remove<T extends Interval>(node: Node<T> | undefined, item: T): Node<T> | undefined {
+function remove<T extends KeyInterval>(node: Node<T> | undefined, item: T): Node<T> | undefined {
   if (node === undefined) return undefined;
   const side = order(item, node);
   if (side < 0) node.left = remove(node.left, item);
@@ -138,12 +138,12 @@ function refresh(node: Node<unknown>): void {
   const { left, right } = node;
   node.height = 1 + Math.max(heightOf(left), heightOf(right));
   let end = node.end;
-  if (left !== undefined) end = later(end, left.maxEnd);
-  if (right !== undefined) end = later(end, right.maxEnd);
+  if (left !== undefined) end = greaterEnd(end, left.maxEnd);
+  if (right !== undefined) end = greaterEnd(end, right.maxEnd);
   node.maxEnd = end;
 }
 
-function later(a: string, b: string): string {
+function greaterEnd(a: string, b: string): string {
   return a === '' || b === '' ? '' : a > b ? a : b;
 }
 

@@ -7,11 +7,11 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { writeVarint } from '../../base/varint.ts';
-import type { Backend, OldRows } from '../../store/backend.ts';
+import type { Backend, OldRevisionScan } from '../../store/backend.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
-import { lendList, returnList, type VersionList, versionsAtOnce } from '../../store/version-list.ts';
+import { acquireVersionList, releaseVersionList, type VersionList, versionBatchMax } from '../../store/version-list.ts';
 import { finishedCompactKey } from './compaction.ts';
-import { sliceMs } from './slices.ts';
+import { timeSliceMs } from './slices.ts';
 
 /** Bytes after which a list is passed on. */
 const listBytes = 64 * 1024;
@@ -28,7 +28,7 @@ export interface CompactedStore {
 }
 
 /** There was a compaction meanwhile, the store was replaced, or its index has to be walked: begin again. */
-export class KeptRowsChanged extends Error {
+export class RetainedRowsChangedError extends Error {
   readonly code = 'kept-rows-changed';
 
   constructor() {
@@ -39,24 +39,24 @@ export class KeptRowsChanged extends Error {
 /**
  * Returns the rows up to revision `last`, as pairs of varints (main and sub revision), in slices.
  * @param store  read anew for each slice
- * @throws KeptRowsChanged
+ * @throws RetainedRowsChangedError
  */
-export async function* keptRows(store: CompactedStore, last: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
+export async function* listRowsKeptByCompaction(store: CompactedStore, last: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
   const { backend, compactRev } = store;
   const below = Math.min(compactRev, last + 1);
   if (below <= 1) return;
   const finished = parseRevisionKey(backend.get('meta', finishedCompactKey) ?? emptyBytes)?.main;
   const rows = finished === compactRev && !walkedStores.has(backend) ? await backend.oldRows?.(compactRev) : undefined;
   try {
-    if (store.compactRev !== compactRev || store.backend !== backend) throw new KeptRowsChanged();
-    yield* rows === undefined ? walked(store, below, clock) : listed(backend, rows, below);
+    if (store.compactRev !== compactRev || store.backend !== backend) throw new RetainedRowsChangedError();
+    yield* rows === undefined ? listByIndexWalk(store, below, clock) : listFromIndexFile(backend, rows, below);
   } finally {
     rows?.release();
   }
 }
 
 /** Later compactions do not change this list. */
-async function* listed(backend: Backend, rows: OldRows, below: number): AsyncGenerator<Uint8Array, void> {
+async function* listFromIndexFile(backend: Backend, rows: OldRevisionScan, below: number): AsyncGenerator<Uint8Array, void> {
   const full: Uint8Array[] = [];
   let bytes = Buffer.allocUnsafe(listBytes);
   let used = 0;
@@ -70,33 +70,33 @@ async function* listed(backend: Backend, rows: OldRows, below: number): AsyncGen
   };
   for (let step = await rows.next(take); step !== 'end'; step = await rows.next(take)) {
     if (step === 'failed') walkedStores.add(backend);
-    if (step !== 'more') throw new KeptRowsChanged();
+    if (step !== 'more') throw new RetainedRowsChangedError();
     yield* full.splice(0);
   }
   if (used > 0) yield bytes.subarray(0, used);
 }
 
-async function* walked(store: CompactedStore, below: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
+async function* listByIndexWalk(store: CompactedStore, below: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
   const { backend, compactRev } = store;
   const cursor = backend.cursor({ key: emptyBytes, end: emptyBytes }, compactRev, { pauses: true });
-  const list = lendList();
+  const list = acquireVersionList();
   try {
     for (let isMore = true; isMore;) {
-      const until = clock.mono() + sliceMs;
+      const until = clock.mono() + timeSliceMs;
       const bytes = Buffer.allocUnsafe(listBytes);
       let used = 0;
-      while (isMore && used + versionsAtOnce * versionBytesMax <= listBytes && clock.mono() < until) {
+      while (isMore && used + versionBatchMax * versionBytesMax <= listBytes && clock.mono() < until) {
         list.count = 0;
-        cursor.fill(list, versionsAtOnce);
-        isMore = list.count === versionsAtOnce || cursor.isPaused === true;
+        cursor.fill(list, versionBatchMax);
+        isMore = list.count === versionBatchMax || cursor.isPaused === true;
         used = write(list, below, bytes, used);
       }
       if (used > 0) yield bytes.subarray(0, used);
       await new Promise<void>((resolve) => clock.defer(resolve));
-      if (isMore && (store.compactRev !== compactRev || store.backend !== backend)) throw new KeptRowsChanged();
+      if (isMore && (store.compactRev !== compactRev || store.backend !== backend)) throw new RetainedRowsChangedError();
     }
   } finally {
-    returnList(list);
+    releaseVersionList(list);
   }
 }
 

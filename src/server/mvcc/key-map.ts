@@ -13,7 +13,7 @@ const shardCount = 256;
  */
 const hashedChars = 12;
 
-export class KeyMap<T> {
+export class ShardedKeyMap<T> {
   #shards: Map<string, T>[] = [new Map()];
 
   get(key: string): T | undefined {
@@ -23,7 +23,7 @@ export class KeyMap<T> {
   set(key: string, value: T): void {
     const shard = this.#shard(key);
     shard.set(key, value);
-    if (this.#shards.length === 1 && shard.size > singleMax) this.#spread(shard);
+    if (this.#shards.length === 1 && shard.size > singleMax) this.#splitIntoShards(shard);
   }
 
   delete(key: string): void {
@@ -35,18 +35,18 @@ export class KeyMap<T> {
     return Math.max(...this.#shards.map((shard) => shard.size));
   }
 
-  #spread(all: Map<string, T>): void {
+  #splitIntoShards(all: Map<string, T>): void {
     this.#shards = Array.from({ length: shardCount }, () => new Map<string, T>());
     for (const [key, value] of all) this.#shard(key).set(key, value);
   }
 
   #shard(key: string): Map<string, T> {
     const shards = this.#shards;
-    return shards[shards.length === 1 ? 0 : hashOf(key) % shardCount] as Map<string, T>;
+    return shards[shards.length === 1 ? 0 : hashKeySuffix(key) % shardCount] as Map<string, T>;
   }
 }
 
-function hashOf(key: string): number {
+function hashKeySuffix(key: string): number {
   let hash = key.length;
   for (let i = Math.max(0, key.length - hashedChars); i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);
   return (hash ^ (hash >>> 15)) >>> 0;

@@ -83,21 +83,21 @@ export function encodeDeleteEvent(key: Uint8Array, modRevision: number): Uint8Ar
 }
 
 /** The row's key, as a view of the row; empty for an empty row. */
-export function rowKey(row: Uint8Array): Uint8Array {
+export function readRowKey(row: Uint8Array): Uint8Array {
   if (row[0] !== tagKey) return row.subarray(0, 0);
   const length = getVarint(row, 1);
   return row.subarray(varintEnd, varintEnd + length);
 }
 
 /** The row's key as a latin1 string. */
-export function rowKeyText(row: Uint8Array): string {
+export function readRowKeyAsLatin1(row: Uint8Array): string {
   if (row[0] !== tagKey) return '';
   const length = getVarint(row, 1);
   return asBuffer(row).latin1Slice(varintEnd, varintEnd + length);
 }
 
 /** Whether the row has version 1: its key did not exist before. */
-export function createsKey(row: Uint8Array): boolean {
+export function isKeyCreationRow(row: Uint8Array): boolean {
   if (row[0] !== tagKey) return false;
   const length = getVarint(row, 1);
   varintEnd += length;

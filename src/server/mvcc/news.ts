@@ -6,31 +6,31 @@
  *              ↖ a=3       for those of a
  */
 import type { WatchEvent } from './types.ts';
-import { deliveryBytes } from './watcher.ts';
+import { watchDeliveryBytes } from './watcher.ts';
 
 /**
  * Bytes of events, with former values, in a delivery of several revisions. Many clients accept
  * messages of up to 4 MiB, so a larger revision goes alone, as it does in etcd.
  */
-export const deliveryBytesMax = 1 << 20;
+export const watchDeliveryBytesMax = 1 << 20;
 
-export class News {
-  readonly #before: News | undefined;
+export class PendingWatchEvents {
+  readonly #before: PendingWatchEvents | undefined;
   readonly #event: WatchEvent;
   readonly length: number;
   /** What followed for the last watcher that had these news. */
-  #next: News | undefined;
+  #next: PendingWatchEvents | undefined;
   #deliveries: readonly (readonly WatchEvent[])[] | undefined;
 
-  constructor(before: News | undefined, event: WatchEvent) {
+  constructor(before: PendingWatchEvents | undefined, event: WatchEvent) {
     this.#before = before;
     this.#event = event;
     this.length = before === undefined ? 1 : before.length + 1;
   }
 
-  with(event: WatchEvent): News {
+  with(event: WatchEvent): PendingWatchEvents {
     if (this.#next !== undefined && this.#next.#event === event) return this.#next;
-    return (this.#next = new News(this, event));
+    return (this.#next = new PendingWatchEvents(this, event));
   }
 
   /** All events, in the order in which they were written. No revision is divided. */
@@ -38,12 +38,12 @@ export class News {
     if (this.#deliveries !== undefined) return this.#deliveries;
     const events = new Array<WatchEvent>(this.length);
     let at = this.length;
-    for (let news: News | undefined = this; news !== undefined; news = news.#before) events[--at] = news.#event;
+    for (let news: PendingWatchEvents | undefined = this; news !== undefined; news = news.#before) events[--at] = news.#event;
     const deliveries: WatchEvent[][] = [];
     let bytes = Infinity;
-    for (const revision of byRevision(events)) {
-      const more = deliveryBytes(revision);
-      if (bytes + more > deliveryBytesMax) {
+    for (const revision of groupByRevision(events)) {
+      const more = watchDeliveryBytes(revision);
+      if (bytes + more > watchDeliveryBytesMax) {
         deliveries.push([]);
         bytes = 0;
       }
@@ -54,7 +54,7 @@ export class News {
   }
 }
 
-function* byRevision(events: readonly WatchEvent[]): Generator<readonly WatchEvent[]> {
+function* groupByRevision(events: readonly WatchEvent[]): Generator<readonly WatchEvent[]> {
   let from = 0;
   for (let to = 1; to <= events.length; to++) {
     if (events[to]?.modRev === events[from]?.modRev) continue;

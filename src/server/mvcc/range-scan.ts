@@ -1,18 +1,18 @@
 /** Reads one range at one revision, in as many steps as the caller wants. */
 import { compareBytes } from '../../base/bytes.ts';
-import { must } from '../../base/invariant.ts';
-import { RowGather } from '../../store/row-gather.ts';
+import { mustExist } from '../../base/invariant.ts';
+import { RangeRowCollector } from '../../store/row-gather.ts';
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
-import { lendList, returnList, versionsAtOnce } from '../../store/version-list.ts';
-import type { CountCache } from './count-cache.ts';
-import { rowKey } from './key-value.ts';
-import { RowReader, type Measured } from './row-reader.ts';
-import type { SliceBudget } from './slices.ts';
+import { acquireVersionList, releaseVersionList, versionBatchMax } from '../../store/version-list.ts';
+import type { RangeCountCache } from './count-cache.ts';
+import { readRowKey } from './key-value.ts';
+import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
+import type { TimeSliceBudget } from './slices.ts';
 
 export interface RangeScanOptions {
   readonly backend: Backend;
   /** The cache of counts; undefined while the revision is still being written. */
-  readonly counts: CountCache | undefined;
+  readonly counts: RangeCountCache | undefined;
   readonly key: Uint8Array;
   /** Exclusive; an empty key means no upper bound. */
   readonly end: Uint8Array;
@@ -42,18 +42,18 @@ export function isEmptyRange(range: KeyRange): boolean {
  */
 export class RangeScan {
   readonly kvs: Uint8Array[] = [];
-  readonly encoded: RowGather | undefined;
+  readonly encoded: RangeRowCollector | undefined;
   /** The size of the rows that were only measured, and the key with which they begin. */
-  unread: { readonly from: Uint8Array; readonly measured: Measured } | undefined;
+  unread: { readonly from: Uint8Array; readonly measured: RowSizeTotals } | undefined;
   count = 0;
   readonly #options: RangeScanOptions;
   #cursor: VersionCursor | undefined;
-  #reader: RowReader | undefined;
-  #counting: Counting | undefined;
+  #reader: CursorRowReader | undefined;
+  #counting: CountState | undefined;
 
   constructor(options: RangeScanOptions) {
     this.#options = options;
-    this.encoded = options.gather ? new RowGather() : undefined;
+    this.encoded = options.gather ? new RangeRowCollector() : undefined;
   }
 
   /** Rows collected or measured so far. */
@@ -65,7 +65,7 @@ export class RangeScan {
    * Continues the scan. @returns true when `kvs` and `count` are final. Without a budget, it runs
    * to the end.
    */
-  advance(budget: SliceBudget | undefined): boolean {
+  advance(budget: TimeSliceBudget | undefined): boolean {
     if (this.#counting !== undefined) return this.#walk(this.#counting, budget);
     const { key, end, rev, countOnly, counts, total } = this.#options;
     if (countOnly) {
@@ -95,7 +95,7 @@ export class RangeScan {
     return (this.#cursor ??= backend.cursor({ key, end }, rev, { pauses: true }));
   }
 
-  #collect(budget: SliceBudget | undefined): Found {
+  #collect(budget: TimeSliceBudget | undefined): CollectStopReason {
     const { backend, limit } = this.#options;
     const cursor = this.#openCursor();
     while (limit === 0 || this.kvs.length < limit) {
@@ -111,15 +111,15 @@ export class RangeScan {
     return 'limit';
   }
 
-  #gather(gathered: RowGather, budget: SliceBudget | undefined): Found {
+  #gather(gathered: RangeRowCollector, budget: TimeSliceBudget | undefined): CollectStopReason {
     const { backend, limit, gatherBytesMax } = this.#options;
-    const reader = (this.#reader ??= new RowReader(backend, this.#openCursor()));
+    const reader = (this.#reader ??= new CursorRowReader(backend, this.#openCursor()));
     for (;;) {
-      if (reader.isBetween) {
+      if (reader.isBatchDrained) {
         if (limit > 0 && this.#rows >= limit) return this.#gatherEnds(reader, 'limit');
         if (this.unread === undefined && gathered.bytes > gatherBytesMax) this.#beginMeasuring();
       }
-      const left = limit === 0 ? versionsAtOnce : limit - this.#rows;
+      const left = limit === 0 ? versionBatchMax : limit - this.#rows;
       const more = this.unread === undefined ? reader.read(gathered, left) : reader.measure(this.unread.measured, left);
       if (!more) return this.#gatherEnds(reader, 'all');
       if (budget?.isSpent() === true) return 'paused';
@@ -130,7 +130,7 @@ export class RangeScan {
     this.unread = { from: this.#after(), measured: { rows: 0, bytes: 0, lastBytes: 0 } };
   }
 
-  #gatherEnds(reader: RowReader, found: Found): Found {
+  #gatherEnds(reader: CursorRowReader, found: CollectStopReason): CollectStopReason {
     reader.close();
     return found;
   }
@@ -144,13 +144,13 @@ export class RangeScan {
   /** The first possible key after the last collected one. */
   #after(): Uint8Array {
     if (this.#rows === 0) return this.#options.key;
-    const key = this.encoded === undefined ? rowKey(must(this.kvs.at(-1), 'a row was read')) : this.#openCursor().key;
+    const key = this.encoded === undefined ? readRowKey(mustExist(this.kvs.at(-1), 'a row was read')) : this.#openCursor().key;
     const after = Buffer.alloc(key.length + 1);
     after.set(key);
     return after;
   }
 
-  #countFrom(start: Uint8Array, budget: SliceBudget | undefined): boolean {
+  #countFrom(start: Uint8Array, budget: TimeSliceBudget | undefined): boolean {
     const { backend, end, rev, counts } = this.#options;
     const near = counts?.find(rev, start, end);
     let range: KeyRange = { key: start, end };
@@ -169,14 +169,14 @@ export class RangeScan {
     return this.#walk(this.#counting, budget);
   }
 
-  #walk(c: Counting, budget: SliceBudget | undefined): boolean {
-    const list = lendList();
+  #walk(c: CountState, budget: TimeSliceBudget | undefined): boolean {
+    const list = acquireVersionList();
     let paused = false;
     do {
-      c.cursor.fill(list, versionsAtOnce);
+      c.cursor.fill(list, versionBatchMax);
       c.walked += list.count;
-    } while ((list.count === versionsAtOnce || c.cursor.isPaused === true) && !(paused = budget?.isSpent() === true));
-    returnList(list);
+    } while ((list.count === versionBatchMax || c.cursor.isPaused === true) && !(paused = budget?.isSpent() === true));
+    releaseVersionList(list);
     if (paused) return false;
     const rest = c.base + c.sign * c.walked;
     this.#options.counts?.put(this.#options.rev, c.start, this.#options.end, rest);
@@ -186,13 +186,13 @@ export class RangeScan {
 }
 
 /** Why the collecting stopped. */
-type Found = 'all' | 'limit' | 'paused';
+type CollectStopReason = 'all' | 'limit' | 'paused';
 
 /**
  * Counting the keys of `[start, end)`: the difference to a neighbour's count is added or
  * subtracted.
  */
-interface Counting {
+interface CountState {
   readonly start: Uint8Array;
   readonly cursor: VersionCursor;
   readonly base: number;

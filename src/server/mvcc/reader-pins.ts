@@ -3,7 +3,7 @@
  * deletes rows only when these reads have finished.
  */
 
-export interface Pin {
+export interface RevisionPin {
   readonly rev: number;
   /**
    * Called when a compaction begins to wait for this reader, which may itself be waiting for its
@@ -17,17 +17,17 @@ interface Waiter {
   readonly ready: () => void;
 }
 
-export class ReaderPins {
-  readonly #pins = new Set<Pin>();
+export class ReadRevisionPins {
+  readonly #pins = new Set<RevisionPin>();
   #waiters: Waiter[] = [];
 
-  pin(rev: number): Pin {
+  pin(rev: number): RevisionPin {
     const pin = { rev, onAwaited: undefined };
     this.#pins.add(pin);
     return pin;
   }
 
-  release(pin: Pin): void {
+  release(pin: RevisionPin): void {
     this.#pins.delete(pin);
     if (this.#waiters.length === 0) return;
     const waiters = this.#waiters;
@@ -35,7 +35,7 @@ export class ReaderPins {
     for (const w of waiters) this.whenNoneBelow(w.rev, w.ready);
   }
 
-  isAwaited(pin: Pin): boolean {
+  isAwaited(pin: RevisionPin): boolean {
     return this.#waiters.some((w) => pin.rev < w.rev);
   }
 

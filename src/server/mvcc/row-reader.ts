@@ -1,15 +1,15 @@
 /** Reads rows from a cursor into an answer, in steps. */
 import type { Backend, VersionCursor } from '../../store/backend.ts';
-import type { RowGather } from '../../store/row-gather.ts';
-import { lendList, returnList } from '../../store/version-list.ts';
+import type { RangeRowCollector } from '../../store/row-gather.ts';
+import { acquireVersionList, releaseVersionList } from '../../store/version-list.ts';
 
 /** Number of bytes read between two looks at the clock: well below 1 ms. */
 const stepBytes = 64 * 1024;
 
-export class RowReader {
+export class CursorRowReader {
   readonly #backend: Backend;
   readonly #cursor: VersionCursor;
-  readonly #list = lendList();
+  readonly #list = acquireVersionList();
   #at = 0;
 
   constructor(backend: Backend, cursor: VersionCursor) {
@@ -18,7 +18,7 @@ export class RowReader {
   }
 
   /** Whether all rows taken from the cursor have been read. */
-  get isBetween(): boolean {
+  get isBatchDrained(): boolean {
     return this.#at === this.#list.count;
   }
 
@@ -28,14 +28,14 @@ export class RowReader {
   }
 
   /** Reads some rows, `rowsMax` at most, or none. @returns false at the end of the cursor */
-  read(into: RowGather, rowsMax: number): boolean {
-    if (this.isBetween && !this.#fill(rowsMax)) return false;
+  read(into: RangeRowCollector, rowsMax: number): boolean {
+    if (this.isBatchDrained && !this.#fill(rowsMax)) return false;
     this.#at = this.#backend.gather(this.#list, this.#at, into, stepBytes);
     return true;
   }
 
   /** Skips some rows, and adds their sizes to `into`. @returns false at the end of the cursor */
-  measure(into: Measured, rowsMax: number): boolean {
+  measure(into: RowSizeTotals, rowsMax: number): boolean {
     if (!this.#fill(rowsMax)) return false;
     const { count } = this.#list;
     if (count === 0) return true;
@@ -48,7 +48,7 @@ export class RowReader {
 
   /** Call this when no more rows are needed. */
   close(): void {
-    returnList(this.#list);
+    releaseVersionList(this.#list);
   }
 
   #fill(rowsMax: number): boolean {
@@ -59,7 +59,7 @@ export class RowReader {
 }
 
 /** Sizes of rows in an answer. */
-export interface Measured {
+export interface RowSizeTotals {
   rows: number;
   bytes: number;
   /** Size of the last row as part of an answer. */

@@ -5,11 +5,11 @@
  */
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { keyAfter } from '../../base/bytes.ts';
-import type { RowGather } from '../../store/row-gather.ts';
-import { lendList, returnList } from '../../store/version-list.ts';
+import type { RangeRowCollector } from '../../store/row-gather.ts';
+import { acquireVersionList, releaseVersionList } from '../../store/version-list.ts';
 import { CompactedError } from './types.ts';
 
-export interface WalkedStore {
+export interface RangeWalkStore {
   readonly backend: Backend;
   readonly compactRev: number;
   /**
@@ -19,8 +19,8 @@ export interface WalkedStore {
   refusal(error: unknown): Error;
 }
 
-export class RowWalk {
-  readonly #store: WalkedStore;
+export class ResumableRangeWalk {
+  readonly #store: RangeWalkStore;
   readonly #range: KeyRange;
   readonly #rev: number;
   #backend: Backend;
@@ -28,7 +28,7 @@ export class RowWalk {
   /** The first key that was not read. */
   #from: Uint8Array;
 
-  constructor(store: WalkedStore, range: KeyRange, rev: number) {
+  constructor(store: RangeWalkStore, range: KeyRange, rev: number) {
     this.#store = store;
     this.#range = range;
     this.#rev = rev;
@@ -55,9 +55,9 @@ export class RowWalk {
    * Appends up to `rowsMax` rows to an answer; fewer at the end, or when the walk pauses.
    * @returns false at the end. @throws like `next`
    */
-  gather(into: RowGather, rowsMax: number): boolean {
+  gather(into: RangeRowCollector, rowsMax: number): boolean {
     const cursor = this.#checkedCursor();
-    const list = lendList();
+    const list = acquireVersionList();
     try {
       cursor.fill(list, rowsMax);
       if (list.count === 0) return this.isPaused;
@@ -67,7 +67,7 @@ export class RowWalk {
     } catch (error) {
       throw this.#store.refusal(error);
     } finally {
-      returnList(list);
+      releaseVersionList(list);
     }
   }
 

@@ -3,8 +3,8 @@
  * Neighbouring keys share pages of the index. In a store that is larger than its cache, each page is then
  * read and written once, not once for each key.
  */
-import type { Revision, Row } from '../../store/backend.ts';
-import { rowKeyText } from './key-value.ts';
+import type { Revision, RevisionRow } from '../../store/backend.ts';
+import { readRowKeyAsLatin1 } from './key-value.ts';
 
 /** Rows that are kept at most, and bytes of their keys: some 16 MB together. */
 const rowsMax = 128 * 1024;
@@ -12,7 +12,7 @@ const keyBytesMax = 8 * 1024 * 1024;
 /** Rows that are sorted at a time, which takes less than 1 ms. */
 const runRows = 1024;
 
-export interface ReadRow extends Revision {
+export interface CompactionRow extends Revision {
   /** As latin1 text, which has the order of the bytes. */
   readonly key: string;
   readonly tombstone: boolean;
@@ -20,13 +20,13 @@ export interface ReadRow extends Revision {
 
 /** Sorted rows, of which those before `at` were taken. */
 interface Run {
-  readonly rows: readonly ReadRow[];
+  readonly rows: readonly CompactionRow[];
   at: number;
 }
 
-export class RowsByKey {
+export class CompactionRowSorter {
   /** Not sorted yet. */
-  #added: ReadRow[] = [];
+  #added: CompactionRow[] = [];
   /** In the order of their next rows. */
   readonly #runs: Run[] = [];
   #rows = 0;
@@ -36,8 +36,8 @@ export class RowsByKey {
     return this.#rows >= rowsMax || this.#keyBytes >= keyBytesMax;
   }
 
-  add({ main, sub, tombstone, value }: Row): void {
-    const key = rowKeyText(value);
+  add({ main, sub, tombstone, value }: RevisionRow): void {
+    const key = readRowKeyAsLatin1(value);
     this.#added.push({ main, sub, tombstone, key });
     this.#rows++;
     this.#keyBytes += key.length;
@@ -45,7 +45,7 @@ export class RowsByKey {
   }
 
   /** The row with the lowest key, and of several the oldest. Stays until `shift`. */
-  get first(): ReadRow | undefined {
+  get first(): CompactionRow | undefined {
     if (this.#added.length > 0) this.#sort();
     const [run] = this.#runs;
     return run?.rows[run.at];
@@ -77,9 +77,9 @@ export class RowsByKey {
   }
 }
 
-const headOf = ({ rows, at }: Run): ReadRow => rows[at] as ReadRow;
+const headOf = ({ rows, at }: Run): CompactionRow => rows[at] as CompactionRow;
 
-function compareRows(a: ReadRow, b: ReadRow): number {
+function compareRows(a: CompactionRow, b: CompactionRow): number {
   if (a.key !== b.key) return a.key < b.key ? -1 : 1;
   return a.main - b.main || a.sub - b.sub;
 }

@@ -8,25 +8,25 @@ import type { Clock } from '../../base/clock.ts';
  * Length of one slice. Nothing may block the event loop for more than 5 ms, and the last step of a
  * slice may exceed its time.
  */
-export const sliceMs = 2;
+export const timeSliceMs = 2;
 /**
  * Number of rows between two looks at the clock. A row takes 1–3 µs, so a slice ends at most about
  * 0.1 ms late.
  */
-const rowsPerClockLook = 32;
+const rowsPerClockCheck = 32;
 /**
  * Number of bytes in a row that count as one more row, since reading, checking and hashing them
  * takes about as long.
  */
 const bytesPerRow = 2048;
 
-export interface Sliced {
+export interface TimeSlicedTask {
   /** Works until the clock shows `until`. @returns true when nothing is left to do */
   slice(until: number): boolean;
 }
 
 /** Keeps track of the time left in one slice. */
-export class SliceBudget {
+export class TimeSliceBudget {
   readonly #clock: Clock;
   readonly #until: number;
   #rows = 0;
@@ -43,7 +43,7 @@ export class SliceBudget {
   spend(bytes: number | undefined): boolean {
     if (bytes === undefined) return this.isSpent();
     this.#rows += 1 + Math.floor(bytes / bytesPerRow);
-    if (this.#rows < rowsPerClockLook) return false;
+    if (this.#rows < rowsPerClockCheck) return false;
     this.#rows = 0;
     return this.isSpent();
   }
@@ -55,9 +55,9 @@ export class SliceBudget {
 }
 
 /** Runs the first slice in this turn, and each further slice in its own turn. */
-export function runSliced(clock: Clock, work: Sliced): void {
-  if (work.slice(clock.mono() + sliceMs)) return;
+export function runInTimeSlices(clock: Clock, work: TimeSlicedTask): void {
+  if (work.slice(clock.mono() + timeSliceMs)) return;
   clock.defer(() => {
-    runSliced(clock, work);
+    runInTimeSlices(clock, work);
   });
 }

@@ -10,38 +10,38 @@ import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
 import { exponentialBuckets, Histogram } from '../../base/metrics.ts';
 import type { Log } from '../../base/log.ts';
-import { type Backend, CorruptError, type KeyRange } from '../../store/backend.ts';
+import { type Backend, StoreCorruptError, type KeyRange } from '../../store/backend.ts';
 import { Compaction, finishedCompactKey, scheduledCompactKey } from './compaction.ts';
-import { CountCache } from './count-cache.ts';
-import { parseRevisionKey, revisionKey } from '../../store/bbolt/revision-key.ts';
+import { RangeCountCache } from './count-cache.ts';
+import { parseRevisionKey, encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
-import { BackendHash, CompactionHashes, RevisionHash } from './hash.ts';
+import { BackendHashTask, CompactionHashCache, HashKvTask } from './hash.ts';
 import { isEmptyRange, RangeScan } from './range-scan.ts';
-import { RowWalk } from './row-walk.ts';
-import { UnreadRows } from './unread-rows.ts';
-import { ReaderPins, type Pin } from './reader-pins.ts';
-import { runSliced, SliceBudget, type Sliced } from './slices.ts';
+import { ResumableRangeWalk } from './row-walk.ts';
+import { LazyRangeRows } from './unread-rows.ts';
+import { ReadRevisionPins, type RevisionPin } from './reader-pins.ts';
+import { runInTimeSlices, TimeSliceBudget, type TimeSlicedTask } from './slices.ts';
 import {
-  AwaitedRowError,
+  RowRepairPendingError,
   CompactedError,
-  DamagedRowError,
+  CorruptRowError,
   FutureRevisionError,
   type HashResult,
   type MvccStats,
   type MvccStore,
   type RangeQuery,
   type RangeResult,
-  type ReadError,
-  type ReportDamage,
+  type MvccReadError,
+  type ReportCorruptRow,
 } from './types.ts';
 import { WatchHub } from './watch-hub.ts';
-import { WriteTxn, type Change, type TxnOwner } from './write-txn.ts';
+import { WriteTxn, type WrittenKeyChange, type WriteTxnStore } from './write-txn.ts';
 
 /** Number of rows between two commits of a compaction; etcd's `--compaction-batch-limit`. */
 export const compactionBatchRowsDefault = 1000;
 /** Pause between two batches; etcd's `--compaction-sleep-interval`. */
 export const compactionSleepMsDefault = 10;
-export const storeDefaults = {
+export const mvccStoreDefaults = {
   /**
    * Maximum number of keys for which a compaction hashes the remaining rows. etcd does so at any
    * size. The hash requires reading the whole store, which takes 26 s for a million rows, so larger
@@ -61,24 +61,24 @@ export const watchBufferBytesDefault = 8 << 20;
  */
 const gatherBytesMax = 1024 * 1024;
 
-export interface StoreOptions {
+export interface MvccStoreOptions {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly log: Log;
   readonly compactionBatchRows?: number;
   readonly compactionSleepMs?: number;
   readonly watchBufferBytes?: number;
-  /** See `storeDefaults.hashedKeysMax`. */
+  /** See `mvccStoreDefaults.hashedKeysMax`. */
   readonly hashedKeysMax?: number | undefined;
   /** By default, any damaged row stops the member. */
-  readonly damaged?: ReportDamage;
+  readonly damaged?: ReportCorruptRow;
 }
 
 const everyKey: KeyRange = { key: emptyBytes, end: emptyBytes };
 
-type RangeDone = (error: ReadError | undefined, result: RangeResult | undefined) => void;
+type RangeDone = (error: MvccReadError | undefined, result: RangeResult | undefined) => void;
 
-export class Store implements MvccStore, TxnOwner {
+export class WatchableStore implements MvccStore, WriteTxnStore {
   readonly stats: MvccStats = { puts: 0, deletes: 0, ranges: 0, txns: 0, putBytes: 0, events: 0, compactedRows: 0 };
   /**
    * How long slices of compactions blocked the event loop, ms. etcd has one metric for rows and one
@@ -88,10 +88,10 @@ export class Store implements MvccStore, TxnOwner {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #hub: WatchHub;
-  readonly #counts = new CountCache();
-  readonly #hashes = new CompactionHashes();
-  readonly #pins = new ReaderPins();
-  readonly damaged: ReportDamage;
+  readonly #counts = new RangeCountCache();
+  readonly #hashes = new CompactionHashCache();
+  readonly #pins = new ReadRevisionPins();
+  readonly damaged: ReportCorruptRow;
   readonly #batchRows: number;
   readonly #sleepMs: number;
   readonly #hashedKeysMax: number;
@@ -105,7 +105,7 @@ export class Store implements MvccStore, TxnOwner {
   #epoch = 0;
 
   /** Reads the revisions from the backend, and resumes an interrupted compaction. */
-  constructor(options: StoreOptions) {
+  constructor(options: MvccStoreOptions) {
     this.#backend = options.backend;
     this.#clock = options.clock;
     this.#log = options.log;
@@ -116,7 +116,7 @@ export class Store implements MvccStore, TxnOwner {
         throw error;
       });
     this.#sleepMs = options.compactionSleepMs ?? compactionSleepMsDefault;
-    this.#hashedKeysMax = options.hashedKeysMax ?? storeDefaults.hashedKeysMax;
+    this.#hashedKeysMax = options.hashedKeysMax ?? mvccStoreDefaults.hashedKeysMax;
     this.#hub = new WatchHub({
       clock: options.clock,
       store: this,
@@ -203,17 +203,17 @@ export class Store implements MvccStore, TxnOwner {
     this.#runPinned(rev, reader);
   }
 
-  walk(range: KeyRange, rev: number): RowWalk {
-    return new RowWalk(this, range, rev);
+  walk(range: KeyRange, rev: number): ResumableRangeWalk {
+    return new ResumableRangeWalk(this, range, rev);
   }
 
   /**
-   * For `RowWalk`: the error for a reader that meets a damaged row. @throws any other error, and
+   * For `ResumableRangeWalk`: the error for a reader that meets a damaged row. @throws any other error, and
    * also this one if the member cannot continue
    */
-  refusal(error: unknown): DamagedRowError {
-    if (!(error instanceof CorruptError)) throw error;
-    const Refusal = this.damaged(error) === true ? AwaitedRowError : DamagedRowError;
+  refusal(error: unknown): CorruptRowError {
+    if (!(error instanceof StoreCorruptError)) throw error;
+    const Refusal = this.damaged(error) === true ? RowRepairPendingError : CorruptRowError;
     return new Refusal(error.message, { cause: error });
   }
 
@@ -229,15 +229,15 @@ export class Store implements MvccStore, TxnOwner {
   }
 
   /** Called by `WriteTxn`. */
-  gather(changes: readonly Change[]): void {
+  gather(changes: readonly WrittenKeyChange[]): void {
     this.#hub.gather(changes);
   }
 
   /** Called by `WriteTxn`. */
-  txnEnded(rev: number, changes: readonly Change[] | undefined): void {
+  txnEnded(rev: number, changes: readonly WrittenKeyChange[] | undefined): void {
     this.#txn = undefined;
     if (rev === this.#rev) {
-      this.#hub.letGo();
+      this.#hub.releaseHold();
       return;
     }
     this.#rev = rev;
@@ -250,7 +250,7 @@ export class Store implements MvccStore, TxnOwner {
     this.#schedule(rev, done);
   }
 
-  hashByRev(rev: number, done: (error: ReadError | undefined, result: HashResult | undefined) => void): void {
+  hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void {
     // A peer may ask while this member stops. Like the readers that `close` has ended, it gets no answer.
     if (this.#epoch === Infinity) return;
     const known = this.#hashes.find(rev);
@@ -268,7 +268,7 @@ export class Store implements MvccStore, TxnOwner {
       done(new FutureRevisionError(), undefined);
       return;
     }
-    const hash = new RevisionHash({
+    const hash = new HashKvTask({
       backend: this.#backend,
       clock: this.#clock,
       rev: at,
@@ -296,7 +296,7 @@ export class Store implements MvccStore, TxnOwner {
   }
 
   hash(done: (hash: number) => void): void {
-    const hash = new BackendHash({ backend: this.#backend, clock: this.#clock, damaged: this.damaged, done });
+    const hash = new BackendHashTask({ backend: this.#backend, clock: this.#clock, damaged: this.damaged, done });
     this.#runPinned(undefined, {
       slice: (until) => hash.slice(until),
       abandon: () => {
@@ -337,8 +337,8 @@ export class Store implements MvccStore, TxnOwner {
   }
 
   #load(): void {
-    const finished = this.#readMark(finishedCompactKey) ?? -1;
-    const scheduled = this.#readMark(scheduledCompactKey) ?? -1;
+    const finished = this.#readCompactRev(finishedCompactKey) ?? -1;
+    const scheduled = this.#readCompactRev(scheduledCompactKey) ?? -1;
     this.#compactRev = finished;
     // A compaction may have deleted the newest rows, but the revision never goes back.
     this.#rev = Math.max(this.#backend.lastMain, 1, finished, scheduled);
@@ -353,7 +353,7 @@ export class Store implements MvccStore, TxnOwner {
     }
   }
 
-  #readMark(key: Uint8Array): number | undefined {
+  #readCompactRev(key: Uint8Array): number | undefined {
     const value = this.#backend.get('meta', key);
     return value === undefined ? undefined : parseRevisionKey(value)?.main;
   }
@@ -362,10 +362,10 @@ export class Store implements MvccStore, TxnOwner {
     const prevRev = this.#compactRev;
     // An interrupted compaction may have deleted rows that were not hashed. etcd keeps no hash
     // then.
-    const complete = this.#marksAgree();
+    const complete = this.#isCompactionFinished();
     this.#compactRev = rev;
     this.#counts.compact(rev);
-    this.#backend.put('meta', scheduledCompactKey, revisionKey(rev, 0));
+    this.#backend.put('meta', scheduledCompactKey, encodeRevisionKey(rev, 0));
     let stored: HashResult | undefined;
     const job = new Compaction({
       backend: this.#backend,
@@ -403,14 +403,14 @@ export class Store implements MvccStore, TxnOwner {
     if (this.#compactions.length === 1) job.start();
   }
 
-  #marksAgree(): boolean {
+  #isCompactionFinished(): boolean {
     const scheduled = this.#backend.get('meta', scheduledCompactKey);
     const finished = this.#backend.get('meta', finishedCompactKey);
     if (scheduled === undefined || finished === undefined) return scheduled === finished;
     return equalBytes(scheduled, finished);
   }
 
-  #checkedRev(wanted: number, current: number): number | ReadError {
+  #checkedRev(wanted: number, current: number): number | MvccReadError {
     if (wanted > current) return new FutureRevisionError();
     const rev = wanted <= 0 ? current : wanted;
     return rev < this.#compactRev ? new CompactedError() : rev;
@@ -452,7 +452,7 @@ export class Store implements MvccStore, TxnOwner {
   #unreadRows(scan: RangeScan, query: RangeQuery, rev: number): Pick<RangeResult, 'unread'> {
     if (scan.unread === undefined || scan.unread.measured.rows === 0) return {};
     const epoch = this.#epoch;
-    const unread = new UnreadRows({
+    const unread = new LazyRangeRows({
       backend: this.#backend,
       clock: this.#clock,
       pins: this.#pins,
@@ -475,15 +475,15 @@ export class Store implements MvccStore, TxnOwner {
   }
 
   /** Runs a reader in slices. Until it ends, no compaction deletes what is visible at `rev`. */
-  #runPinned(rev: number | undefined, reader: Restartable): void {
+  #runPinned(rev: number | undefined, reader: RestartableReader): void {
     const epoch = this.#epoch;
-    let pin: Pin | undefined;
+    let pin: RevisionPin | undefined;
     const anew = (): boolean => {
       reader.abandon();
       if (this.#epoch !== Infinity) reader.restart();
       return true;
     };
-    runSliced(this.#clock, {
+    runInTimeSlices(this.#clock, {
       slice: (until) => {
         if (this.#epoch !== epoch) return anew();
         let finished: boolean;
@@ -508,21 +508,21 @@ export class Store implements MvccStore, TxnOwner {
 }
 
 /** A reader that starts again when the content or the index is replaced. */
-interface Restartable extends Sliced {
+interface RestartableReader extends TimeSlicedTask {
   /** Releases its resources of the old content. */
   abandon(): void;
   restart(): void;
   /** Ends the reader without a result. */
-  fail(error: ReadError): void;
+  fail(error: MvccReadError): void;
 }
 
-class SlicedRange implements Restartable {
+class SlicedRange implements RestartableReader {
   readonly #clock: Clock;
   readonly #signal: { readonly cancelled: boolean };
   readonly #scan: RangeScan;
   readonly #done: () => void;
   readonly restart: () => void;
-  readonly fail: (error: ReadError) => void;
+  readonly fail: (error: MvccReadError) => void;
 
   constructor(
     clock: Clock,
@@ -530,7 +530,7 @@ class SlicedRange implements Restartable {
     scan: RangeScan,
     done: () => void,
     restart: () => void,
-    fail: (error: ReadError) => void,
+    fail: (error: MvccReadError) => void,
   ) {
     this.#clock = clock;
     this.#signal = signal;
@@ -545,7 +545,7 @@ class SlicedRange implements Restartable {
   }
 
   slice(until: number): boolean {
-    if (!this.#signal.cancelled && !this.#scan.advance(new SliceBudget(this.#clock, until))) return false;
+    if (!this.#signal.cancelled && !this.#scan.advance(new TimeSliceBudget(this.#clock, until))) return false;
     this.#done();
     return true;
   }

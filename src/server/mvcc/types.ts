@@ -3,10 +3,10 @@ import type { WriteTxn } from './write-txn.ts';
 import type { Watcher } from './watcher.ts';
 import type { WatchHub } from './watch-hub.ts';
 import type { Histogram } from '../../base/metrics.ts';
-import type { RowGather } from '../../store/row-gather.ts';
-import type { RowWalk } from './row-walk.ts';
-import type { UnreadRows } from './unread-rows.ts';
-import type { Backend, CorruptError, KeyRange } from '../../store/backend.ts';
+import type { RangeRowCollector } from '../../store/row-gather.ts';
+import type { ResumableRangeWalk } from './row-walk.ts';
+import type { LazyRangeRows } from './unread-rows.ts';
+import type { Backend, StoreCorruptError, KeyRange } from '../../store/backend.ts';
 
 export class CompactedError extends Error {
   readonly code = 'compacted';
@@ -15,26 +15,26 @@ export class FutureRevisionError extends Error {
   readonly code = 'future-revision';
 }
 /** Thrown when a row that the answer needs is damaged. The member continues without the row. */
-export class DamagedRowError extends Error {
+export class CorruptRowError extends Error {
   readonly code: 'damaged-row' | 'awaited-row' = 'damaged-row';
 }
-/** Like `DamagedRowError`, but the member is fetching the row from another one: try again soon. */
-export class AwaitedRowError extends DamagedRowError {
+/** Like `CorruptRowError`, but the member is fetching the row from another one: try again soon. */
+export class RowRepairPendingError extends CorruptRowError {
   override readonly code = 'awaited-row';
 }
 /** Pause before work that waits for a damaged row is tried again, ms. */
-export const awaitedRowMs = 20;
+export const rowRepairRetryMs = 20;
 /**
  * Reports a damaged row that a reader met. Returns true when the row is being fetched from another
  * member. `isNeeded`: the caller must not go on without the row, because others would decide
  * otherwise or an event would be missing.
  *
- * @throws AwaitedRowError when the row is needed and being fetched; the same error when the member
+ * @throws RowRepairPendingError when the row is needed and being fetched; the same error when the member
  * has to stop
  */
-export type ReportDamage = (error: CorruptError, isNeeded?: boolean) => boolean | undefined;
+export type ReportCorruptRow = (error: StoreCorruptError, isNeeded?: boolean) => boolean | undefined;
 /** Why a range or hash could not be read. */
-export type ReadError = CompactedError | FutureRevisionError | DamagedRowError;
+export type MvccReadError = CompactedError | FutureRevisionError | CorruptRowError;
 
 export interface RangeQuery extends KeyRange {
   /** ≤ 0 = the current revision. */
@@ -51,12 +51,12 @@ export interface RangeQuery extends KeyRange {
 }
 
 /** The query for the newest version of one key. */
-export function newestOf(key: Uint8Array): RangeQuery {
+export function latestKeyQuery(key: Uint8Array): RangeQuery {
   return { key, end: undefined, rev: 0, limit: 0, countOnly: false };
 }
 
 /** The numbers of a key's newest version; all 0 for a missing key. */
-export interface KeyCounts {
+export interface KeyVersionInfo {
   readonly version: number;
   readonly createRevision: number;
   readonly modRevision: number;
@@ -66,16 +66,16 @@ export interface RangeResult {
   /** `mvccpb.KeyValue` bytes in key order. Must not be changed. */
   readonly kvs: Uint8Array[];
   /** Set instead of `kvs` if the query had `gather` and the store read more than one row. */
-  readonly encoded?: RowGather;
+  readonly encoded?: RangeRowCollector;
   /** The rows after those in `encoded`, which are not read yet. The caller must close this. */
-  readonly unread?: UnreadRows;
+  readonly unread?: LazyRangeRows;
   /** Number of all keys in the range at that revision, regardless of the limit. */
   readonly count: number;
   /** The store's revision when the range was read, not the requested one. */
   readonly rev: number;
 }
 
-export interface DeletedKeys {
+export interface DeleteRangeResult {
   readonly deleted: number;
   /** The store's revision after the deletion. */
   readonly rev: number;
@@ -113,10 +113,10 @@ export interface MvccStore {
   rangeSliced(
     query: RangeQuery,
     signal: { readonly cancelled: boolean },
-    done: (error: ReadError | undefined, result: RangeResult | undefined) => void,
+    done: (error: MvccReadError | undefined, result: RangeResult | undefined) => void,
   ): void;
   /** Reads a range row by row over any number of turns, at a revision other than 0. */
-  walk(range: KeyRange, rev: number): RowWalk;
+  walk(range: KeyRange, rev: number): ResumableRangeWalk;
   write(): WriteTxn;
   /** Call this at the end of each turn that leaves a write transaction open. */
   pauseWrite(): void;
@@ -127,7 +127,7 @@ export interface MvccStore {
    */
   compact(rev: number, done: (hash: HashResult | undefined) => void): void;
   /** Computes HashKV in slices; rev 0 = current. */
-  hashByRev(rev: number, done: (error: ReadError | undefined, result: HashResult | undefined) => void): void;
+  hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void;
   /** The hashes of the last compactions, at most 10, for comparison with peers. */
   compactionHashes(): readonly HashResult[];
   /** Computes the hash of the whole backend (Maintenance.Hash), in slices. */
@@ -135,7 +135,7 @@ export interface MvccStore {
   readonly watchers: WatchHub;
   readonly compactionPauses: { readonly rows: Histogram; readonly index: Histogram };
   readonly stats: MvccStats;
-  readonly damaged: ReportDamage;
+  readonly damaged: ReportCorruptRow;
   /**
    * Call this after the backend's content was replaced by a received snapshot. Watchers become
    * unsynced, and continue at their own revisions. `backend`: the new backend, if it is another

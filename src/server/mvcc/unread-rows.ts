@@ -4,40 +4,40 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
-import { type Backend, CorruptError } from '../../store/backend.ts';
-import { RowGather } from '../../store/row-gather.ts';
-import type { Pin, ReaderPins } from './reader-pins.ts';
-import { RowReader, type Measured } from './row-reader.ts';
-import type { ReportDamage } from './types.ts';
+import { type Backend, StoreCorruptError } from '../../store/backend.ts';
+import { RangeRowCollector } from '../../store/row-gather.ts';
+import type { RevisionPin, ReadRevisionPins } from './reader-pins.ts';
+import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
+import type { ReportCorruptRow } from './types.ts';
 
-export interface UnreadRowsOptions {
+export interface LazyRangeRowsOptions {
   readonly backend: Backend;
   readonly clock: Clock;
-  readonly pins: ReaderPins;
+  readonly pins: ReadRevisionPins;
   readonly key: Uint8Array;
   /** Exclusive; an empty key means no upper bound. */
   readonly end: Uint8Array;
   readonly rev: number;
-  readonly measured: Measured;
+  readonly measured: RowSizeTotals;
   /** Whether the store that was measured has been replaced. */
   readonly isReplaced: () => boolean;
-  readonly damaged: ReportDamage;
+  readonly damaged: ReportCorruptRow;
 }
 
-export class UnreadRows {
-  readonly #options: UnreadRowsOptions;
-  readonly #reader: RowReader;
-  readonly #gather = new RowGather();
-  readonly #pin: Pin;
+export class LazyRangeRows {
+  readonly #options: LazyRangeRowsOptions;
+  readonly #reader: CursorRowReader;
+  readonly #gather = new RangeRowCollector();
+  readonly #pin: RevisionPin;
   #rows: number;
   #bytes: number;
   #closed = false;
 
   /** Until `close`, no compaction deletes these rows. */
-  constructor(options: UnreadRowsOptions) {
+  constructor(options: LazyRangeRowsOptions) {
     const { backend, pins, key, end, rev, measured } = options;
     this.#options = options;
-    this.#reader = new RowReader(backend, backend.cursor({ key, end }, rev, { pauses: true }));
+    this.#reader = new CursorRowReader(backend, backend.cursor({ key, end }, rev, { pauses: true }));
     this.#pin = pins.pin(rev);
     this.#rows = measured.rows;
     this.#bytes = measured.bytes;
@@ -91,7 +91,7 @@ export class UnreadRows {
       try {
         found = this.#reader.read(gather, this.#rows - gather.count);
       } catch (error) {
-        if (!(error instanceof CorruptError)) throw error;
+        if (!(error instanceof StoreCorruptError)) throw error;
         this.#options.damaged(error);
         return undefined;
       }

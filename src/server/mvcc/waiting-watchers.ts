@@ -10,14 +10,14 @@
 import type { Watcher } from './watcher.ts';
 
 /** Number of revisions in one bucket. Watchers in the same bucket may always share a pass. */
-export const bucketRevs = 1000;
+export const watcherBucketRevisions = 1000;
 
 interface Bucket {
   readonly id: number;
   readonly watchers: Watcher[];
 }
 
-export class WaitingWatchers {
+export class UnsyncedWatcherQueue {
   /** Ascending by id, without empty buckets. */
   readonly #buckets: Bucket[] = [];
   #size = 0;
@@ -29,7 +29,7 @@ export class WaitingWatchers {
   /** Adds a watcher. Its `nextRev` must not change until it is removed. */
   add(w: Watcher): void {
     const id = bucketOf(w);
-    const at = this.#place(id);
+    const at = this.#bucketIndex(id);
     let bucket = this.#buckets[at];
     if (bucket?.id !== id) {
       bucket = { id, watchers: [] };
@@ -43,7 +43,7 @@ export class WaitingWatchers {
   /** Does nothing when the watcher is not in the list. */
   delete(w: Watcher): void {
     if (w.waitingAt < 0) return;
-    const at = this.#place(bucketOf(w));
+    const at = this.#bucketIndex(bucketOf(w));
     const { watchers } = this.#buckets[at] as Bucket;
     const last = watchers.pop() as Watcher;
     if (last !== w) {
@@ -64,7 +64,7 @@ export class WaitingWatchers {
   }
 
   /** Index of the first bucket with this id or a greater one. */
-  #place(id: number): number {
+  #bucketIndex(id: number): number {
     let low = 0;
     let high = this.#buckets.length;
     while (low < high) {
@@ -77,5 +77,5 @@ export class WaitingWatchers {
 }
 
 function bucketOf(w: Watcher): number {
-  return Math.floor(w.nextRev / bucketRevs);
+  return Math.floor(w.nextRev / watcherBucketRevisions);
 }

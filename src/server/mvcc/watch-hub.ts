@@ -8,16 +8,16 @@
  * that never reads costs only a limited amount of memory, and no time.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { Turns, type Work } from '../../base/turns.ts';
-import { type Backend, CorruptError } from '../../store/backend.ts';
-import { Announcer } from './announcer.ts';
-import { CatchUp } from './catch-up.ts';
-import { DeliveryBudget } from './delivery-budget.ts';
-import { AwaitedRowError, type MvccStats, type ReportDamage, type WatchDelivery, type WatchEvent } from './types.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { type Backend, StoreCorruptError } from '../../store/backend.ts';
+import { SyncedWatcherNotifier } from './announcer.ts';
+import { UnsyncedWatcherCatchUp } from './catch-up.ts';
+import { WatchDeliveryTimeBudget } from './delivery-budget.ts';
+import { RowRepairPendingError, type MvccStats, type ReportCorruptRow, type WatchDelivery, type WatchEvent } from './types.ts';
 import { WatchMatcher } from './watch-matcher.ts';
 import { WatchStream } from './watch-stream.ts';
-import { deliveryBytes, type Watcher } from './watcher.ts';
-import type { Change } from './write-txn.ts';
+import { watchDeliveryBytes, type Watcher } from './watcher.ts';
+import type { WrittenKeyChange } from './write-txn.ts';
 
 /** Interval of retries for a receiver that does not call `resume`, as in etcd. */
 export const victimRetryMs = 10;
@@ -28,7 +28,7 @@ export const victimRetryMs = 10;
 const watchersPerStep = 64;
 
 /** Progress requests of one stream that wait for their answers. A further one replaces the last. */
-export const waitingProgressMax = 16;
+export const pendingProgressRequestsMax = 16;
 
 /** The progress requests of a stream that are not answered yet. */
 interface ProgressRequests {
@@ -38,27 +38,27 @@ interface ProgressRequests {
 }
 
 /** The parts of the store that the hub uses. */
-export interface HistorySource {
+export interface WatchHistorySource {
   readonly backend: Backend;
   readonly currentRev: number;
   readonly compactRev: number;
-  readonly damaged: ReportDamage;
+  readonly damaged: ReportCorruptRow;
 }
 
-export interface HubOptions {
+export interface WatchHubOptions {
   readonly clock: Clock;
-  readonly store: HistorySource;
+  readonly store: WatchHistorySource;
   readonly stats: MvccStats;
   readonly bufferBytes: number;
 }
 
 export class WatchHub {
   readonly #clock: Clock;
-  readonly #store: HistorySource;
+  readonly #store: WatchHistorySource;
   readonly #stats: MvccStats;
   readonly #bufferBytes: number;
   readonly #synced = new WatchMatcher<Watcher>();
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: UnsyncedWatcherCatchUp;
   readonly #streams = new Set<WatchStream>();
   readonly #blocked = new Set<WatchStream>();
   /**
@@ -67,21 +67,21 @@ export class WatchHub {
    */
   readonly #postponed = new Set<WatchStream>();
   readonly #progressRequests = new Map<WatchStream, ProgressRequests>();
-  readonly #announcer: Announcer;
+  readonly #notifier: SyncedWatcherNotifier;
   #retryTimer: Timer | undefined;
   #watchers = 0;
   #pendingEvents = 0;
-  readonly #turns: Turns;
+  readonly #turns: CooperativeScheduler;
   #restores = 0;
 
-  constructor(options: HubOptions) {
+  constructor(options: WatchHubOptions) {
     this.#clock = options.clock;
     this.#store = options.store;
     this.#stats = options.stats;
     this.#bufferBytes = options.bufferBytes;
-    this.#turns = new Turns(options.clock);
-    this.#announcer = new Announcer(this, this.#synced, options.clock);
-    this.#catchUp = new CatchUp({ clock: options.clock, hub: this, store: options.store });
+    this.#turns = new CooperativeScheduler(options.clock);
+    this.#notifier = new SyncedWatcherNotifier(this, this.#synced, options.clock);
+    this.#catchUp = new UnsyncedWatcherCatchUp({ clock: options.clock, hub: this, store: options.store });
   }
 
   /** The store's revision. */
@@ -128,29 +128,29 @@ export class WatchHub {
    * that time have missed some of its events, and will read them from the log.
    */
   hold(): void {
-    this.#announcer.hold();
+    this.#notifier.hold();
   }
 
   get isHeld(): boolean {
-    return this.#announcer.isHeld;
+    return this.#notifier.isHeld;
   }
 
   /** Call this instead of `notify` when nothing was written after all. */
-  letGo(): void {
-    this.#announcer.letGo();
+  releaseHold(): void {
+    this.#notifier.releaseHold();
   }
 
   /** Keeps changes of the revision that is being written until `notify`, if their keys are watched. */
-  gather(changes: readonly Change[]): void {
-    this.#announcer.gather(changes);
+  gather(changes: readonly WrittenKeyChange[]): void {
+    this.#notifier.gather(changes);
   }
 
   /**
    * Delivers one revision to the synced watchers. `changes` are those that were not passed to
    * `gather`.
    */
-  notify(changes: readonly Change[], rev: number): void {
-    this.#announcer.notify(changes, rev);
+  notify(changes: readonly WrittenKeyChange[], rev: number): void {
+    this.#notifier.notify(changes, rev);
   }
 
   /** For the announcer: delivers to a watcher that was synced. */
@@ -181,19 +181,19 @@ export class WatchHub {
   /**
    * The row of a key just before `modRev`; undefined if there was none, or if it is compacted or
    * corrupt for good. A compaction keeps the rows for events that synced watchers still wait for.
-   * @throws AwaitedRowError while the row is fetched from another member
+   * @throws RowRepairPendingError while the row is fetched from another member
    */
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined {
     const rev = modRev - 1;
-    if (rev < this.#store.compactRev && modRev < this.#announcer.owedRev) return undefined;
+    if (rev < this.#store.compactRev && modRev < this.#notifier.firstUndeliveredRev) return undefined;
     const { backend } = this.#store;
     const version = backend.visible(key, rev);
     if (version === undefined) return undefined;
     try {
       return backend.read(version);
     } catch (error) {
-      if (!(error instanceof CorruptError)) throw error;
-      if (this.#store.damaged(error) === true) throw new AwaitedRowError(error.message, { cause: error });
+      if (!(error instanceof StoreCorruptError)) throw error;
+      if (this.#store.damaged(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
       return undefined;
     }
   }
@@ -203,28 +203,28 @@ export class WatchHub {
    * still owes events to the stream, the answer follows them. There is no answer unless it is true
    * for all watchers of the stream; the client then has to ask again.
    */
-  askProgress(stream: WatchStream, answer: (rev: number) => void): void {
+  requestStreamProgress(stream: WatchStream, answer: (rev: number) => void): void {
     const requests = this.#progressRequests.get(stream) ?? { revs: [], answer };
-    if (requests.revs.length === waitingProgressMax) requests.revs.pop();
+    if (requests.revs.length === pendingProgressRequestsMax) requests.revs.pop();
     requests.revs.push(this.rev);
     this.#progressRequests.set(stream, requests);
-    this.#answerDue(stream, requests);
+    this.#sendDueProgress(stream, requests);
   }
 
   /** For the announcer, after each round: answers the progress requests that waited for it. */
-  *answerProgress(): Work {
+  *answerProgress(): CooperativeTask {
     if (this.#progressRequests.size === 0) return;
     // A copy, so that new requests cannot delay the next round.
     for (const stream of [...this.#progressRequests.keys()]) {
       const requests = this.#progressRequests.get(stream);
-      if (requests !== undefined) this.#answerDue(stream, requests);
+      if (requests !== undefined) this.#sendDueProgress(stream, requests);
       yield;
     }
   }
 
-  #answerDue(stream: WatchStream, requests: ProgressRequests): void {
+  #sendDueProgress(stream: WatchStream, requests: ProgressRequests): void {
     const isAnnouncing = this.owesEvents && this.#restores === 0;
-    const isOwed = isAnnouncing && this.#announcer.mayOwe(stream);
+    const isOwed = isAnnouncing && this.#notifier.mayHaveUndelivered(stream);
     // Watchers of other keys need not wait for the announcer.
     if (isAnnouncing && !isOwed) for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
     const { progressRev } = stream;
@@ -241,7 +241,7 @@ export class WatchHub {
     if (w.nextRev > this.rev) {
       w.state = 'synced';
       this.#synced.add(w);
-      this.#announcer.joined(w);
+      this.#notifier.joined(w);
     } else if (w.stream.blocked) {
       w.state = 'parked';
       w.stream.parked.add(w);
@@ -276,7 +276,7 @@ export class WatchHub {
       this.#blocked.add(stream);
       this.#retryTimer ??= this.#clock.after(victimRetryMs, this.#retryAll);
     }
-    const bytes = deliveryBytes(d.events);
+    const bytes = watchDeliveryBytes(d.events);
     const first = d.events[0];
     // Always keep one delivery, however large: retrying it shows when the receiver has room.
     if (first !== undefined && stream.victims.size > 0 && stream.keptBytes + bytes > this.#bufferBytes) {
@@ -295,7 +295,7 @@ export class WatchHub {
 
   readonly #retryAll = (): void => {
     this.#retryTimer = undefined;
-    const budget = new DeliveryBudget(this.#clock);
+    const budget = new WatchDeliveryTimeBudget(this.#clock);
     for (const stream of [...this.#blocked]) {
       if (budget.isSpent) break;
       this.retry(stream, budget);
@@ -311,7 +311,7 @@ export class WatchHub {
   readonly #continue = (): void => {
     const streams = [...this.#postponed];
     this.#postponed.clear();
-    const budget = new DeliveryBudget(this.#clock);
+    const budget = new WatchDeliveryTimeBudget(this.#clock);
     for (const stream of streams) {
       if (budget.isSpent) this.#postpone(stream);
       else this.retry(stream, budget);
@@ -319,7 +319,7 @@ export class WatchHub {
   };
 
   /** Delivers what was kept for a stream until its receiver refuses again, or the turn is over. */
-  retry(stream: WatchStream, budget = new DeliveryBudget(this.#clock)): void {
+  retry(stream: WatchStream, budget = new WatchDeliveryTimeBudget(this.#clock)): void {
     if (!stream.blocked) return;
     for (const w of stream.victims) {
       const { kept } = w;
@@ -330,7 +330,7 @@ export class WatchHub {
       this.#stats.events += kept.events.length;
       // The receiver may have cancelled this watcher during the delivery.
       if (w.kept !== kept) continue;
-      this.#dropKept(w);
+      this.#dropBuffered(w);
       if (kept.compactRev !== 0) this.#removeCompacted(w);
       else this.#regroup(w);
     }
@@ -345,7 +345,7 @@ export class WatchHub {
     if (w.nextRev > this.rev) {
       w.state = 'synced';
       this.#synced.add(w);
-      this.#announcer.joined(w);
+      this.#notifier.joined(w);
     } else {
       w.state = 'parked';
       w.stream.parked.add(w);
@@ -360,7 +360,7 @@ export class WatchHub {
   }
 
   /** Lets parked watchers catch up. If the stream is blocked again meanwhile, the others stay parked. */
-  *#enterParked(stream: WatchStream): Work {
+  *#enterParked(stream: WatchStream): CooperativeTask {
     let entered = 0;
     for (const w of stream.parked) {
       if (stream.blocked) return;
@@ -370,7 +370,7 @@ export class WatchHub {
     }
   }
 
-  #dropKept(w: Watcher): void {
+  #dropBuffered(w: Watcher): void {
     if (w.kept === undefined) return;
     this.#pendingEvents -= w.kept.events.length;
     w.stream.keptBytes -= w.keptBytes;
@@ -386,7 +386,7 @@ export class WatchHub {
     if (state === 'synced') this.#synced.delete(w);
     else if (state === 'unsynced') this.#catchUp.remove(w);
     else if (state === 'parked') stream.parked.delete(w);
-    else this.#dropKept(w);
+    else this.#dropBuffered(w);
     w.state = 'closed';
     stream.watchers.delete(w.id);
     this.#watchers--;
@@ -404,7 +404,7 @@ export class WatchHub {
     this.#turns.run(this.#removeAll(stream));
   }
 
-  *#removeAll(stream: WatchStream): Work {
+  *#removeAll(stream: WatchStream): CooperativeTask {
     let removed = 0;
     for (const w of stream.watchers.values()) {
       this.remove(w);
@@ -419,14 +419,14 @@ export class WatchHub {
   restore(oldRev: number, done: () => void): void {
     this.#catchUp.restart();
     this.#restores++;
-    this.#turns.run(this.#enterAnew(oldRev, done));
+    this.#turns.run(this.#regroupAll(oldRev, done));
   }
 
   /**
    * Assigns all watchers to new groups. This takes several turns if there are many; nothing may be
    * written meanwhile.
    */
-  *#enterAnew(oldRev: number, done: () => void): Work {
+  *#regroupAll(oldRev: number, done: () => void): CooperativeTask {
     let looked = 0;
     for (const stream of this.#streams) {
       for (const w of stream.watchers.values()) {
@@ -446,17 +446,17 @@ export class WatchHub {
    * very many watchers, or while the content is replaced.
    */
   get owesEvents(): boolean {
-    return this.#announcer.owedRev !== Infinity || this.#restores > 0;
+    return this.#notifier.firstUndeliveredRev !== Infinity || this.#restores > 0;
   }
 
   /** The revision up to which all synced watchers have their events; 0 while the content is replaced. */
   get toldRev(): number {
-    return this.#restores > 0 ? 0 : Math.min(this.rev, this.#announcer.owedRev - 1);
+    return this.#restores > 0 ? 0 : Math.min(this.rev, this.#notifier.firstUndeliveredRev - 1);
   }
 
   /** Apply nothing while this is true: watchers are too far behind, or the content is replaced. */
   get mustWait(): boolean {
-    return this.#announcer.isFull || this.#restores > 0;
+    return this.#notifier.isFull || this.#restores > 0;
   }
 
   close(): void {
@@ -465,6 +465,6 @@ export class WatchHub {
     this.#catchUp.close();
     for (const stream of [...this.#streams]) stream.close();
     this.#turns.close();
-    this.#announcer.close();
+    this.#notifier.close();
   }
 }

@@ -2,17 +2,17 @@
  * Finds the watchers of a key: a map contains those of single keys, an interval tree those of
  * ranges.
  */
-import { IntervalTree, type Interval } from './interval-tree.ts';
-import { KeyMap } from './key-map.ts';
+import { IntervalTree, type KeyInterval } from './interval-tree.ts';
+import { ShardedKeyMap } from './key-map.ts';
 
-export interface Watched extends Interval {
+export interface WatchedKeyRange extends KeyInterval {
   /** Whether the item watches only the key `keyText`; `endText` is then ignored. */
   readonly single: boolean;
 }
 
-export class WatchMatcher<T extends Watched> {
+export class WatchMatcher<T extends WatchedKeyRange> {
   /** Most keys have only one watcher, which needs no set. */
-  readonly #keys = new KeyMap<T | Set<T>>();
+  readonly #keys = new ShardedKeyMap<T | Set<T>>();
   readonly #ranges = new IntervalTree<T>();
   #size = 0;
 

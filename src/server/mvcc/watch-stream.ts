@@ -63,9 +63,9 @@ export class WatchStream {
     if (this.#closed) return undefined;
     let chosen = id;
     if (chosen === 0) {
-      while (this.#taken(this.#nextId)) this.#nextId++;
+      while (this.#isIdInUse(this.#nextId)) this.#nextId++;
       chosen = this.#nextId++;
-    } else if (this.#taken(chosen)) return undefined;
+    } else if (this.#isIdInUse(chosen)) return undefined;
     const { rev } = this.hub;
     const future = options.startRev === 0 || options.startRev > rev;
     const nextRev = future ? Math.max(rev + 1, options.startRev) : options.startRev;
@@ -86,7 +86,7 @@ export class WatchStream {
     return true;
   }
 
-  #taken(id: number): boolean {
+  #isIdInUse(id: number): boolean {
     return this.watchers.has(id) || this.compacted.has(id);
   }
 

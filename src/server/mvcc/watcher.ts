@@ -7,16 +7,16 @@
  *     parked    unsynced, and waits until its stream accepts deliveries again
  *     closed    cancelled, or ended by a compaction
  */
-import { latin1 } from '../../base/bytes.ts';
-import type { CatchUpPass } from './catch-up.ts';
-import type { News } from './news.ts';
+import { bytesToLatin1 } from '../../base/bytes.ts';
+import type { WatcherCatchUpPass } from './catch-up.ts';
+import type { PendingWatchEvents } from './news.ts';
 import type { WatchDelivery, WatchEvent, WatchOptions } from './types.ts';
-import type { Watched } from './watch-matcher.ts';
+import type { WatchedKeyRange } from './watch-matcher.ts';
 import type { WatchStream } from './watch-stream.ts';
 
 export type WatcherState = 'synced' | 'unsynced' | 'victim' | 'parked' | 'closed';
 
-export class Watcher implements Watched {
+export class Watcher implements WatchedKeyRange {
   readonly id: number;
   readonly stream: WatchStream;
   readonly single: boolean;
@@ -36,11 +36,11 @@ export class Watcher implements Watched {
   kept: WatchDelivery | undefined;
   keptBytes = 0;
   /** What it is about to be told, while it is synced. */
-  news: News | undefined;
+  news: PendingWatchEvents | undefined;
   /** Index in its bucket of waiting watchers; −1 if it does not wait for a pass. */
   waitingAt = -1;
   /** The pass in which it catches up, and the events gathered there for it. */
-  pass: CatchUpPass | undefined;
+  pass: WatcherCatchUpPass | undefined;
   batch: WatchEvent[] | undefined;
   batchBytes = 0;
   batchRevs = 0;
@@ -51,8 +51,8 @@ export class Watcher implements Watched {
     this.id = options.id;
     this.stream = options.stream;
     this.single = watch.end === undefined;
-    this.keyText = latin1(watch.key);
-    this.endText = watch.end === undefined ? '' : latin1(watch.end);
+    this.keyText = bytesToLatin1(watch.key);
+    this.endText = watch.end === undefined ? '' : bytesToLatin1(watch.end);
     this.startRev = watch.startRev;
     this.filterPut = watch.filterPut;
     this.filterDelete = watch.filterDelete;
@@ -70,15 +70,15 @@ export class Watcher implements Watched {
 }
 
 /** Memory that a delivery occupies. Rows shared with other deliveries count each time. */
-export function deliveryBytes(events: readonly WatchEvent[]): number {
+export function watchDeliveryBytes(events: readonly WatchEvent[]): number {
   let bytes = 0;
-  for (const e of events) bytes += eventBytes(e);
+  for (const e of events) bytes += watchEventBytes(e);
   return bytes;
 }
 
 /** Memory of an event object without its rows. */
 const eventOverheadBytes = 64;
 
-export function eventBytes(e: WatchEvent): number {
+export function watchEventBytes(e: WatchEvent): number {
   return eventOverheadBytes + e.kv.length + (e.prevKv === undefined ? 0 : e.prevKv.length);
 }

@@ -4,22 +4,22 @@
  */
 import { invariant } from '../../base/invariant.ts';
 import { keyAfter } from '../../base/bytes.ts';
-import { type Backend, CorruptError, type KeyRange, type Version } from '../../store/backend.ts';
-import { type KeyValueFields, keyValueFields } from '../../store/revlog/format.ts';
-import { encodeKeyValue, encodeTombstone, rowKey } from './key-value.ts';
+import { type Backend, StoreCorruptError, type KeyRange, type StoredVersion } from '../../store/backend.ts';
+import { type KeyValueFields, readKeyValueFields } from '../../store/revlog/format.ts';
+import { encodeKeyValue, encodeTombstone, readRowKey } from './key-value.ts';
 import { isEmptyRange } from './range-scan.ts';
 import {
-  DamagedRowError,
-  type DeletedKeys,
-  type KeyCounts,
+  CorruptRowError,
+  type DeleteRangeResult,
+  type KeyVersionInfo,
   type MvccStats,
   type RangeQuery,
   type RangeResult,
-  type ReportDamage,
+  type ReportCorruptRow,
 } from './types.ts';
 
 /** One written row, as watchers need it. */
-export interface Change {
+export interface WrittenKeyChange {
   readonly tombstone: boolean;
   readonly key: Uint8Array;
   /** The stored row. */
@@ -27,46 +27,46 @@ export interface Change {
   readonly createRevision: number;
 }
 
-export interface TxnOwner {
+export interface WriteTxnStore {
   readonly backend: Backend;
   readonly stats: MvccStats;
   /**
    * Reads a range with `rev` as the newest revision; `final` if nothing more will be written at it.
    */
   rangeAt(query: RangeQuery, rev: number, final: boolean): RangeResult;
-  readonly damaged: ReportDamage;
+  readonly damaged: ReportCorruptRow;
   /**
    * Takes some of the changes while the transaction is still being written, and keeps those of
    * watched keys, since a transaction may have millions.
    */
-  gather(changes: readonly Change[]): void;
+  gather(changes: readonly WrittenKeyChange[]): void;
   /**
    * Ends the transaction. `changes` are those not passed to `gather`; undefined if there were no
    * synced watchers.
    */
-  txnEnded(rev: number, changes: readonly Change[] | undefined): void;
+  txnEnded(rev: number, changes: readonly WrittenKeyChange[] | undefined): void;
 }
 
 /** Number of changes in a long transaction that are passed to the watchers' side at a time. */
-const gatheredChanges = 64;
+const changesPerBatch = 64;
 
-const noCounts: KeyCounts = { version: 0, createRevision: 0, modRevision: 0 };
+const missingKeyVersionInfo: KeyVersionInfo = { version: 0, createRevision: 0, modRevision: 0 };
 
 export class WriteTxn {
   /** Main revision at the start; writes get `startRev + 1`. */
   readonly startRev: number;
-  readonly #owner: TxnOwner;
+  readonly #owner: WriteTxnStore;
   readonly #backend: Backend;
-  #changes: Change[] | undefined;
+  #changes: WrittenKeyChange[] | undefined;
   /**
    * Set when a read after the first write met a damaged row. The transaction must not stop halfway,
    * so all of it takes effect, and this error is its answer.
    */
-  damaged: DamagedRowError | undefined;
+  damaged: CorruptRowError | undefined;
   #sub = 0;
   #ended = false;
 
-  constructor(owner: TxnOwner, startRev: number, recordChanges: boolean) {
+  constructor(owner: WriteTxnStore, startRev: number, recordChanges: boolean) {
     this.startRev = startRev;
     this.#owner = owner;
     this.#backend = owner.backend;
@@ -89,24 +89,24 @@ export class WriteTxn {
     try {
       return this.#owner.rangeAt(query, changed ? this.startRev + 1 : this.startRev, !changed);
     } catch (error) {
-      if (!(error instanceof DamagedRowError)) throw error;
+      if (!(error instanceof CorruptRowError)) throw error;
       if (!changed) {
         // The following writes may depend on this row.
-        this.#owner.damaged(error.cause as CorruptError, true);
+        this.#owner.damaged(error.cause as StoreCorruptError, true);
         throw error;
       }
-      this.damaged = new DamagedRowError(error.message, { cause: error.cause });
+      this.damaged = new CorruptRowError(error.message, { cause: error.cause });
       return { kvs: [], count: 0, rev: this.startRev + 1 };
     }
   }
 
   /** The numbers of a key as the index knows them; undefined if only the row contains them. */
-  countsOf(key: Uint8Array): KeyCounts | undefined {
+  countsOf(key: Uint8Array): KeyVersionInfo | undefined {
     const newest = this.#backend.latest(key);
     const exists = newest !== undefined && !newest.tombstone;
     if (exists && newest.version === 0) return undefined;
     this.#owner.stats.ranges++;
-    return exists ? { version: newest.version, createRevision: newest.createRevision, modRevision: newest.main } : noCounts;
+    return exists ? { version: newest.version, createRevision: newest.createRevision, modRevision: newest.main } : missingKeyVersionInfo;
   }
 
   /** Writes a key. Returns its new revision. */
@@ -117,7 +117,7 @@ export class WriteTxn {
     let version = 1;
     const previous = backend.latest(key);
     if (previous !== undefined && !previous.tombstone) {
-      const known = previous.version > 0 ? previous : this.#fieldsOf(previous);
+      const known = previous.version > 0 ? previous : this.#readFields(previous);
       createRevision = known?.createRevision ?? main;
       // Never 1, even after a damaged row: a compaction looks for no older row before version 1.
       version = (known?.version ?? 1) + 1;
@@ -135,21 +135,21 @@ export class WriteTxn {
    * Reads the previous version of a key. Returns undefined if that row is damaged and there is no
    * other member; this write then counts as the key's creation, and repairs it.
    *
-   * @throws AwaitedRowError before the first write. After it, the transaction cannot start again,
+   * @throws RowRepairPendingError before the first write. After it, the transaction cannot start again,
    * and the member stops
    */
-  #fieldsOf(version: Version): KeyValueFields | undefined {
+  #readFields(version: StoredVersion): KeyValueFields | undefined {
     try {
-      return keyValueFields(this.#backend.read(version));
+      return readKeyValueFields(this.#backend.read(version));
     } catch (error) {
-      if (!(error instanceof CorruptError)) throw error;
+      if (!(error instanceof StoreCorruptError)) throw error;
       if (this.#owner.damaged(error, this.#sub === 0) === true) throw error;
       return undefined;
     }
   }
 
   /** Deletes the keys of a range in ascending order, at most `keysMax` of them. With a limit, it may also pause. */
-  deleteRange(range: KeyRange, keysMax = Infinity): DeletedKeys {
+  deleteRange(range: KeyRange, keysMax = Infinity): DeleteRangeResult {
     const before = this.#sub;
     const next = range.end === undefined ? this.#deleteKey(range.key) : this.#deleteKeys(range, keysMax);
     const deleted = this.#sub - before;
@@ -176,18 +176,18 @@ export class WriteTxn {
     for (const row of rows) this.#appendTombstone(row);
     if (rest !== undefined) return rest;
     const last = rows.at(-1);
-    return last === undefined || rows.length < keysMax ? undefined : keyAfter(rowKey(last));
+    return last === undefined || rows.length < keysMax ? undefined : keyAfter(readRowKey(last));
   }
 
   #appendTombstone(kv: Uint8Array): void {
-    const key = rowKey(kv);
+    const key = readRowKey(kv);
     this.#backend.append({ main: this.startRev + 1, sub: this.#sub++, tombstone: true, key, kv, lease: 0n });
     if (this.#changes !== undefined) this.#changed({ tombstone: true, key, kv, createRevision: 0 }, this.#changes);
   }
 
-  #changed(change: Change, changes: Change[]): void {
+  #changed(change: WrittenKeyChange, changes: WrittenKeyChange[]): void {
     changes.push(change);
-    if (changes.length < gatheredChanges) return;
+    if (changes.length < changesPerBatch) return;
     this.#owner.gather(changes);
     this.#changes = [];
   }

@@ -6,14 +6,14 @@
 import { ResponseHeader, type TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { Auth, Cluster, Election, KV, Lease, type MethodDef, Watch } from '../../api/gen/methods.ts';
 import { Code } from '../../api/status.ts';
-import { compareBytes, hasPrefix, isOpenEnd, utf8 } from '../../base/bytes.ts';
+import { compareBytes, hasPrefix, isUnboundedRangeEnd, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
-import { wallTime } from '../../base/step-trace.ts';
-import type { Metadata, PeerInfo } from '../../wire/call.ts';
-import { forwardedFor } from '../../wire/metadata.ts';
-import type { HandledCall, MethodObserver, WireObserver } from '../../wire/observer.ts';
-import { fieldsOf, keysOf, needsAnswer, shown, type Touched } from './audit-subject.ts';
-import { deletedBy, outcomeOfTxn } from './audit-writes.ts';
+import { formatLogTimestamp } from '../../base/step-trace.ts';
+import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
+import { forwardedForAddresses } from '../../wire/metadata.ts';
+import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
+import { extractAuditFields, extractAuditedKeys, auditNeedsResponse, formatAuditedKeyRange, type AuditedKeyRange } from './audit-subject.ts';
+import { parseDeletedCount, parseTxnOutcome } from './audit-writes.ts';
 
 /**
  * Maximum number of keys of one transaction that a line names. The line also contains the number of
@@ -26,14 +26,14 @@ const keysMax = 100;
  */
 const writesMax = 1000;
 
-export interface AuditOptions {
+export interface AuditLogOptions {
   readonly clock: Clock;
   /** Writes whole lines, without waiting. */
   readonly write: (line: string) => void;
   /** The selected key prefixes; empty for all keys. */
   readonly prefixes: readonly string[];
   /** The user of a call that was refused before its caller was identified. */
-  readonly userOf?: ((metadata: Metadata, peer: PeerInfo) => string | undefined) | undefined;
+  readonly userOf?: ((metadata: CallMetadata, peer: CallPeerInfo) => string | undefined) | undefined;
 }
 
 /**
@@ -42,19 +42,19 @@ export interface AuditOptions {
  */
 const streams: ReadonlySet<string> = new Set([Lease.leaseKeepAlive.path, Watch.watch.path, KV.rangeStream.path, Election.observe.path]);
 
-const noMetadata: Metadata = new Map();
+const noMetadata: CallMetadata = new Map();
 
 export class AuditLog {
-  readonly #options: AuditOptions;
+  readonly #options: AuditLogOptions;
   readonly #prefixes: readonly Uint8Array[];
 
-  constructor(options: AuditOptions) {
+  constructor(options: AuditLogOptions) {
     this.#options = options;
-    this.#prefixes = options.prefixes.map(utf8);
+    this.#prefixes = options.prefixes.map(utf8Bytes);
   }
 
   /** Wraps an observer, to record all calls of a server. @param inner  is called first */
-  over(inner: WireObserver): WireObserver {
+  over(inner: GrpcCallObserver): GrpcCallObserver {
     return { method: (method) => this.#observe(method, inner.method(method)) };
   }
 
@@ -74,34 +74,34 @@ export class AuditLog {
   /** Records a message of a stream. `refused` is the reason if it was refused. */
   asked(
     method: MethodDef,
-    peer: PeerInfo,
+    peer: CallPeerInfo,
     user: string | undefined,
     message: unknown,
     refused: string | undefined,
-    metadata: Metadata = noMetadata,
+    metadata: CallMetadata = noMetadata,
   ): void {
     if (!streams.has(method.path) || peer.within !== undefined) return;
     const { createRequest } = message as { createRequest?: unknown };
-    const touched = keysOf({ method, request: createRequest ?? message });
+    const touched = extractAuditedKeys({ method, request: createRequest ?? message });
     if (touched.length > 0 && this.#isWanted(touched))
-      this.#write(method, peer, user, { ...forwardedOf(metadata), keys: touched.map(shown) }, refused ?? 'OK');
+      this.#write(method, peer, user, { ...forwardedFields(metadata), keys: touched.map(formatAuditedKeyRange) }, refused ?? 'OK');
   }
 
-  #ended(call: HandledCall, code: Code): void {
+  #ended(call: CompletedCallInfo, code: Code): void {
     const { method, peer, request } = call;
     const { within } = peer;
     // The reads of a service belong to its client's call, which has a line.
     if (within !== undefined && method.path === KV.range.path) return;
-    const about = { method, request, response: code === Code.OK ? responseOf(call) : undefined };
-    const touched = keysOf(about);
+    const about = { method, request, response: code === Code.OK ? decodeResponse(call) : undefined };
+    const touched = extractAuditedKeys(about);
     if (touched.length > 0 && !this.#isWanted(touched)) return;
     const fields: Record<string, unknown> = {};
-    Object.assign(fields, forwardedOf(call.metadata ?? noMetadata));
-    if (within !== undefined) fields['within'] = nameOf(within);
-    if (touched.length > 0) fields['keys'] = touched.slice(0, keysMax).map(shown);
+    Object.assign(fields, forwardedFields(call.metadata ?? noMetadata));
+    if (within !== undefined) fields['within'] = shortMethodName(within);
+    if (touched.length > 0) fields['keys'] = touched.slice(0, keysMax).map(formatAuditedKeyRange);
     if (touched.length > keysMax) fields['more-keys'] = touched.length - keysMax;
-    Object.assign(fields, fieldsOf(about), code === Code.OK ? writesOf(call) : {});
-    const revision = revisionOf(call);
+    Object.assign(fields, extractAuditFields(about), code === Code.OK ? describeWrites(call) : {});
+    const revision = readHeaderRevision(call);
     if (revision > 0) fields['at-revision'] = revision;
     const user =
       method.path === Auth.authenticate.path
@@ -114,30 +114,30 @@ export class AuditLog {
    * Records a vote for which another member asked: for itself, after `--join`, or for a client,
    * whose call is in that member's own log.
    */
-  promoted(id: bigint, peer: PeerInfo): void {
+  promoted(id: bigint, peer: CallPeerInfo): void {
     const about = { method: Cluster.memberPromote as MethodDef, request: { ID: id } };
-    this.#write(about.method, peer, undefined, { ...fieldsOf(about), 'asked-by': 'member' }, 'OK');
+    this.#write(about.method, peer, undefined, { ...extractAuditFields(about), 'asked-by': 'member' }, 'OK');
   }
 
   /** Records a lease that this member, as the leader, has revoked because it expired. */
   expired(lease: bigint, revision: number): void {
     const about = { method: Lease.leaseRevoke as MethodDef, request: { ID: lease } };
-    this.#write(about.method, undefined, undefined, { ...fieldsOf(about), 'asked-by': 'expiry', 'at-revision': revision }, 'OK');
+    this.#write(about.method, undefined, undefined, { ...extractAuditFields(about), 'asked-by': 'expiry', 'at-revision': revision }, 'OK');
   }
 
   #write(
     method: MethodDef,
-    peer: PeerInfo | undefined,
+    peer: CallPeerInfo | undefined,
     user: string | undefined,
     fields: Readonly<Record<string, unknown>>,
     outcome: string,
   ): void {
-    const ts = wallTime(this.#options.clock.wall());
-    const entry = { ts, user, certificate: holderOf(peer, user), address: peer?.address, call: nameOf(method), ...fields, outcome };
+    const ts = formatLogTimestamp(this.#options.clock.wall());
+    const entry = { ts, user, certificate: certificateName(peer, user), address: peer?.address, call: shortMethodName(method), ...fields, outcome };
     this.#options.write(`${JSON.stringify(entry)}\n`);
   }
 
-  #isWanted(touched: readonly Touched[]): boolean {
+  #isWanted(touched: readonly AuditedKeyRange[]): boolean {
     return this.#prefixes.length === 0 || touched.some((range) => this.#prefixes.some((prefix) => overlaps(range, prefix)));
   }
 }
@@ -146,46 +146,46 @@ export class AuditLog {
  * The name in the caller's certificate: without users, nothing else tells who it was. Undefined if it
  * is the user's.
  */
-function holderOf(peer: PeerInfo | undefined, user: string | undefined): string | undefined {
+function certificateName(peer: CallPeerInfo | undefined, user: string | undefined): string | undefined {
   const name = peer?.commonName ?? peer?.holder ?? '';
   return name === '' || name === user ? undefined : name;
 }
 
-function forwardedOf(metadata: Metadata): Readonly<Record<string, string>> {
-  const forwarded = forwardedFor(metadata);
+function forwardedFields(metadata: CallMetadata): Readonly<Record<string, string>> {
+  const forwarded = forwardedForAddresses(metadata);
   return forwarded === '' ? {} : { 'forwarded-for': forwarded };
 }
 
 /** Whether a range has keys with a prefix. */
-function overlaps({ key, rangeEnd }: Touched, prefix: Uint8Array): boolean {
+function overlaps({ key, rangeEnd }: AuditedKeyRange, prefix: Uint8Array): boolean {
   if (hasPrefix(key, prefix)) return true;
   if (rangeEnd === undefined || compareBytes(key, prefix) > 0) return false;
-  return isOpenEnd(rangeEnd) || compareBytes(rangeEnd, prefix) > 0;
+  return isUnboundedRangeEnd(rangeEnd) || compareBytes(rangeEnd, prefix) > 0;
 }
 
 /** `KV/Put` */
-const nameOf = ({ path }: MethodDef): string => path.slice(path.lastIndexOf('.') + 1);
+const shortMethodName = ({ path }: MethodDef): string => path.slice(path.lastIndexOf('.') + 1);
 
 /** The decoded answer, if the handler gave one or the line needs it. */
-function responseOf({ method, response, answer }: HandledCall): unknown {
-  if (response !== undefined || answer === undefined || !needsAnswer(method)) return response;
+function decodeResponse({ method, response, answer }: CompletedCallInfo): unknown {
+  if (response !== undefined || answer === undefined || !auditNeedsResponse(method)) return response;
   return method.response.decode(Buffer.concat(answer));
 }
 
 /** What a call changed, if its request alone does not tell. */
-function writesOf({ method, request, response, answer }: HandledCall): Readonly<Record<string, unknown>> {
+function describeWrites({ method, request, response, answer }: CompletedCallInfo): Readonly<Record<string, unknown>> {
   if (method.path !== KV.txn.path && method.path !== KV.deleteRange.path) return {};
   const parts = answer ?? (response === undefined ? undefined : [method.response.encode(response as never)]);
   if (parts === undefined) return {};
-  if (method.path === KV.deleteRange.path) return { deleted: deletedBy(parts) };
-  const { succeeded, writes } = outcomeOfTxn(request as TxnRequest, parts);
-  const written = writes.slice(0, writesMax).map((w) => (w.deleted === undefined ? shown(w) : { ...shown(w), deleted: w.deleted }));
+  if (method.path === KV.deleteRange.path) return { deleted: parseDeletedCount(parts) };
+  const { succeeded, writes } = parseTxnOutcome(request as TxnRequest, parts);
+  const written = writes.slice(0, writesMax).map((w) => (w.deleted === undefined ? formatAuditedKeyRange(w) : { ...formatAuditedKeyRange(w), deleted: w.deleted }));
   const more = writes.length > writesMax ? { 'more-written': writes.length - writesMax } : {};
   return { succeeded, written, ...more };
 }
 
 /** The revision in the header, which begins every answer: field 1, length, message. */
-function revisionOf({ answer, response }: HandledCall): number {
+function readHeaderRevision({ answer, response }: CompletedCallInfo): number {
   const first = answer?.[0];
   if (first === undefined) return (response as { header?: ResponseHeader } | undefined)?.header?.revision ?? 0;
   if (first[0] !== 0x0a) return 0;

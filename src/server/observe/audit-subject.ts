@@ -18,7 +18,7 @@ const keyBytesMax = 1024;
 const keptLease = 'kept';
 
 /** A key, or with `end` a range. An end of one zero byte means all following keys. */
-export interface Touched {
+export interface AuditedKeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array | undefined;
   /** The lease of a put in a transaction. */
@@ -56,9 +56,9 @@ const shownFields = [
 const pathsOf = (...methods: readonly { readonly path: string }[]): ReadonlySet<string> => new Set(methods.map((m) => m.path));
 
 /** Calls that change a user. The line has that user as `for-user`, since `user` is the caller. */
-const changesOfUsers = pathsOf(Auth.userAdd, Auth.userDelete, Auth.userChangePassword, Auth.userGrantRole, Auth.userRevokeRole);
+const userChangeMethods = pathsOf(Auth.userAdd, Auth.userDelete, Auth.userChangePassword, Auth.userGrantRole, Auth.userRevokeRole);
 /** Calls that name a lock or an election, whose keys are below `name/`. */
-const namedQueues = pathsOf(Lock.lock, Election.campaign, Election.leader, Election.observe);
+const lockAndElectionMethods = pathsOf(Lock.lock, Election.campaign, Election.leader, Election.observe);
 const withLeaderKey = pathsOf(Election.proclaim, Election.resign);
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -66,23 +66,23 @@ type Fields = Readonly<Record<string, unknown>>;
 /**
  * Whether the line needs the decoded answer, for the id of a lease or member that the member chose.
  */
-export const needsAnswer = (method: MethodDef): boolean => method.path === Lease.leaseGrant.path;
+export const auditNeedsResponse = (method: MethodDef): boolean => method.path === Lease.leaseGrant.path;
 
 /** The keys that a call reads or writes. */
-export function keysOf({ method, request, response }: AuditedCall): readonly Touched[] {
+export function extractAuditedKeys({ method, request, response }: AuditedCall): readonly AuditedKeyRange[] {
   if (request === undefined) return [];
   if (method.path === KV.txn.path) return keysOfTxn(request as TxnRequest);
   if (method.path === Auth.roleGrantPermission.path) {
-    const { perm } = request as { perm?: Touched };
+    const { perm } = request as { perm?: AuditedKeyRange };
     return perm === undefined ? [] : [{ key: perm.key, rangeEnd: perm.rangeEnd }];
   }
-  if (namedQueues.has(method.path)) return [queueKey(method, request as { name: Uint8Array }, response)];
-  const { key, rangeEnd } = (withLeaderKey.has(method.path) ? (leaderKeyOf(request) ?? {}) : request) as Partial<Touched>;
+  if (lockAndElectionMethods.has(method.path)) return [queueKey(method, request as { name: Uint8Array }, response)];
+  const { key, rangeEnd } = (withLeaderKey.has(method.path) ? (leaderKeyOf(request) ?? {}) : request) as Partial<AuditedKeyRange>;
   return key instanceof Uint8Array ? [{ key, rangeEnd }] : [];
 }
 
 /** The caller's key in the queue of a lock or election; before it has one, the queue. */
-function queueKey(method: MethodDef, { name }: { readonly name: Uint8Array }, response: unknown): Touched {
+function queueKey(method: MethodDef, { name }: { readonly name: Uint8Array }, response: unknown): AuditedKeyRange {
   const own =
     method.path === Lock.lock.path ? (response as LockResponse | undefined)?.key : (response as CampaignResponse | undefined)?.leader?.key;
   if (own !== undefined) return { key: own };
@@ -92,12 +92,12 @@ function queueKey(method: MethodDef, { name }: { readonly name: Uint8Array }, re
 
 const leaderKeyOf = (of: unknown): LeaderKey | undefined => (of as { leader?: LeaderKey } | undefined)?.leader;
 
-function keysOfTxn({ compare, success, failure }: TxnRequest): readonly Touched[] {
+function keysOfTxn({ compare, success, failure }: TxnRequest): readonly AuditedKeyRange[] {
   const compared = compare.map(({ key, rangeEnd }) => ({ key, rangeEnd }));
   return [...compared, ...success.flatMap(keysOfOperation), ...failure.flatMap(keysOfOperation)];
 }
 
-function keysOfOperation({ requestTxn, requestPut, requestRange, requestDeleteRange }: RequestOp): readonly Touched[] {
+function keysOfOperation({ requestTxn, requestPut, requestRange, requestDeleteRange }: RequestOp): readonly AuditedKeyRange[] {
   if (requestTxn !== undefined) return keysOfTxn(requestTxn);
   if (requestPut !== undefined) return [{ key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease }];
   const range = requestRange ?? requestDeleteRange;
@@ -105,7 +105,7 @@ function keysOfOperation({ requestTxn, requestPut, requestRange, requestDeleteRa
 }
 
 /** All other fields of the line. */
-export function fieldsOf({ method, request, response }: AuditedCall): Fields {
+export function extractAuditFields({ method, request, response }: AuditedCall): Fields {
   if (request === undefined) return {};
   const asked = request as Fields;
   const fields: Record<string, unknown> = {};
@@ -114,7 +114,7 @@ export function fieldsOf({ method, request, response }: AuditedCall): Fields {
     if (value instanceof Uint8Array) Object.assign(fields, textOrBase64(name, value));
     else if (value !== undefined) fields[name] = typeof value === 'bigint' ? hexId(value) : value;
   }
-  if (changesOfUsers.has(method.path)) fields['for-user'] = asked['user'] ?? asked['name'];
+  if (userChangeMethods.has(method.path)) fields['for-user'] = asked['user'] ?? asked['name'];
   const { perm } = asked as { perm?: Permission };
   if (perm !== undefined) fields['permission'] = enumName(Permission_Type, perm.permType);
   const chosen = method.path === Cluster.memberAdd.path ? (response as MemberAddResponse | undefined)?.member : response;
@@ -137,7 +137,7 @@ export function fieldsOf({ method, request, response }: AuditedCall): Fields {
 /** Formats an id as etcdctl does. */
 const hexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
 
-export function shown({ key, rangeEnd, lease, ignoreLease }: Touched): Readonly<Record<string, string>> {
+export function formatAuditedKeyRange({ key, rangeEnd, lease, ignoreLease }: AuditedKeyRange): Readonly<Record<string, string>> {
   return {
     ...textOrBase64('key', key),
     ...(rangeEnd === undefined || rangeEnd.length === 0 ? {} : textOrBase64('range_end', rangeEnd)),

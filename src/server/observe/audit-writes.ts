@@ -3,26 +3,26 @@
  * a long answer costs no more than a short one.
  */
 import type { RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
-import { Reader } from '../../api/proto-io.ts';
-import type { Touched } from './audit-subject.ts';
+import { ProtoReader } from '../../api/proto-io.ts';
+import type { AuditedKeyRange } from './audit-subject.ts';
 
 /** A written key, or a range with the number of deleted keys. */
-export interface Written extends Touched {
+export interface AuditedWrite extends AuditedKeyRange {
   readonly deleted?: number;
 }
 
 interface TxnOutcome {
   /** Whether the conditions held, so that `success` ran rather than `failure`. */
   readonly succeeded: boolean;
-  readonly writes: readonly Written[];
+  readonly writes: readonly AuditedWrite[];
 }
 
 /** The answer to one operation of the branch that ran. */
-type OperationAnswer = { readonly deleted: number } | { readonly txn: TxnAnswer };
+type OperationSummary = { readonly deleted: number } | { readonly txn: TxnSummary };
 
-interface TxnAnswer {
+interface TxnSummary {
   succeeded: boolean;
-  readonly operations: (OperationAnswer | undefined)[];
+  readonly operations: (OperationSummary | undefined)[];
 }
 
 /** Tags of the fields: number and wire type. */
@@ -33,37 +33,37 @@ const operationTxn = (4 << 3) | 2;
 const rangeDeleted = (2 << 3) | 0;
 
 /** @param answer  a TxnResponse in parts, each of which ends with a field */
-export function outcomeOfTxn(request: TxnRequest, answer: readonly Uint8Array[]): TxnOutcome {
-  const read: TxnAnswer = { succeeded: false, operations: [] };
-  for (const part of answer) readTxn(new Reader(part), part.length, read);
-  return { succeeded: read.succeeded, writes: [...writesOf(request, read)] };
+export function parseTxnOutcome(request: TxnRequest, answer: readonly Uint8Array[]): TxnOutcome {
+  const read: TxnSummary = { succeeded: false, operations: [] };
+  for (const part of answer) readTxn(new ProtoReader(part), part.length, read);
+  return { succeeded: read.succeeded, writes: [...listTxnWrites(request, read)] };
 }
 
 /**
  * The number of deleted keys.
  * @param answer  a DeleteRangeResponse in parts, each of which ends with a field
  */
-export function deletedBy(answer: readonly Uint8Array[]): number {
-  return answer.reduce((sum, part) => sum + readDeleted(new Reader(part), part.length), 0);
+export function parseDeletedCount(answer: readonly Uint8Array[]): number {
+  return answer.reduce((sum, part) => sum + readDeleted(new ProtoReader(part), part.length), 0);
 }
 
-function* writesOf(txn: TxnRequest, { succeeded, operations }: TxnAnswer): Generator<Written> {
+function* listTxnWrites(txn: TxnRequest, { succeeded, operations }: TxnSummary): Generator<AuditedWrite> {
   const branch = succeeded ? txn.success : txn.failure;
-  for (const [i, operation] of branch.entries()) yield* writesOfOperation(operation, operations[i]);
+  for (const [i, operation] of branch.entries()) yield* listOperationWrites(operation, operations[i]);
 }
 
-function* writesOfOperation(
+function* listOperationWrites(
   { requestPut, requestDeleteRange, requestTxn }: RequestOp,
-  answer: OperationAnswer | undefined,
-): Generator<Written> {
+  answer: OperationSummary | undefined,
+): Generator<AuditedWrite> {
   if (requestPut !== undefined) yield { key: requestPut.key, lease: requestPut.lease, ignoreLease: requestPut.ignoreLease };
   if (answer === undefined) return;
-  if (requestTxn !== undefined && 'txn' in answer) yield* writesOf(requestTxn, answer.txn);
+  if (requestTxn !== undefined && 'txn' in answer) yield* listTxnWrites(requestTxn, answer.txn);
   if (requestDeleteRange !== undefined && 'deleted' in answer && answer.deleted > 0)
     yield { key: requestDeleteRange.key, rangeEnd: requestDeleteRange.rangeEnd, deleted: answer.deleted };
 }
 
-function readTxn(reader: Reader, end: number, into: TxnAnswer): void {
+function readTxn(reader: ProtoReader, end: number, into: TxnSummary): void {
   while (reader.pos < end) {
     const tag = reader.varint32();
     if (tag === txnSucceeded) into.succeeded = reader.bool();
@@ -72,8 +72,8 @@ function readTxn(reader: Reader, end: number, into: TxnAnswer): void {
   }
 }
 
-function readOperation(reader: Reader, end: number): OperationAnswer | undefined {
-  let answer: OperationAnswer | undefined;
+function readOperation(reader: ProtoReader, end: number): OperationSummary | undefined {
+  let answer: OperationSummary | undefined;
   while (reader.pos < end) {
     const tag = reader.varint32();
     if (tag === operationDeleteRange) answer = { deleted: readDeleted(reader, reader.messageEnd()) };
@@ -85,7 +85,7 @@ function readOperation(reader: Reader, end: number): OperationAnswer | undefined
   return answer;
 }
 
-function readDeleted(reader: Reader, end: number): number {
+function readDeleted(reader: ProtoReader, end: number): number {
   let deleted = 0;
   while (reader.pos < end) {
     const tag = reader.varint32();

@@ -16,30 +16,30 @@
  * What remains in doubt is refused.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { TimesTable } from '../../store/times/times-table.ts';
-import { type ClockId, isSameClock, manyClocks, skewMs } from './clock-stretches.ts';
-import { type Doubt, type RevisionTimes, runsCompared } from './revision-times.ts';
+import type { RevisionTimesTable } from '../../store/times/times-table.ts';
+import { type ClockId, isSameClock, mixedClocksId, clockSkewToleranceMs } from './clock-stretches.ts';
+import { type UncertainTimeRange, type RevisionTimes, timestampRunsToCompare } from './revision-times.ts';
 
 /** Interval of comparisons, ms. During it, a machine that was paused may not know that. */
 const compareMs = 5000;
 /** Pause after the other members did not answer, ms. */
-const silentMs = 2000;
+const noResponsePauseMs = 2000;
 
 /** What another member told. */
-export interface OtherClock {
+export interface PeerClockSample {
   readonly nowMs: number;
   /** When it was asked, by the monotonic clock, ms. */
   readonly askedMs: number;
   /** What `RevisionTimes.encoded` yields for a negative revision. */
-  readonly times: TimesTable;
+  readonly times: RevisionTimesTable;
 }
 
 /** One question to all members. */
-interface Round {
+interface ComparisonRound {
   readonly clock: ClockId;
   /** The newest revision at its begin. */
   readonly revision: number;
-  readonly doubt: Doubt | undefined;
+  readonly doubt: UncertainTimeRange | undefined;
   /** The last revision whose time is compared. */
   readonly last: number;
   /** How many other clocks show the same time, and how many another one. */
@@ -57,7 +57,7 @@ interface Round {
 }
 
 /** What is remembered here and by another member of a revision and some after it. Times are in seconds since 1970, or 0. */
-interface Pair {
+interface TimestampComparison {
   readonly first: number;
   readonly time: number;
   readonly otherTime: number;
@@ -65,10 +65,10 @@ interface Pair {
   readonly isCertain: boolean;
 }
 
-export class ClockComparison {
+export class PeerClockComparison {
   readonly #clock: Pick<Clock, 'mono' | 'wall'>;
   readonly #times: RevisionTimes;
-  #round: Round | undefined;
+  #round: ComparisonRound | undefined;
   /** Earliest begin of the next round, by the monotonic clock, ms. */
   #nextAtMs = -Infinity;
   /** The clock that was compared last. */
@@ -96,7 +96,7 @@ export class ClockComparison {
     if (this.#round !== undefined && !isSameClock(this.#round.clock, clock)) this.#round = undefined;
     if (this.#round === undefined) {
       if (this.#clock.mono() < this.#nextAtMs && !isNew) return undefined;
-      const doubt = this.#times.doubtUpTo(this.#doubtsUpTo, compacted);
+      const doubt = this.#times.uncertainRangeUpTo(this.#doubtsUpTo, compacted);
       const last = doubt?.last ?? this.#times.comparable;
       this.#round = {
         clock,
@@ -116,7 +116,7 @@ export class ClockComparison {
   }
 
   /** By how much the clock of another member is ahead, ms. */
-  #aheadOf({ nowMs, askedMs }: Pick<OtherClock, 'nowMs' | 'askedMs'>): number {
+  #peerOffsetMs({ nowMs, askedMs }: Pick<PeerClockSample, 'nowMs' | 'askedMs'>): number {
     const wallMs = this.#clock.wall();
     const earliestMs = wallMs - (this.#clock.mono() - askedMs);
     return nowMs > wallMs ? nowMs - wallMs : Math.min(0, nowMs - earliestMs);
@@ -126,17 +126,17 @@ export class ClockComparison {
    * Whether the clock of another member shows the same time as the one here. Only then, the times
    * that it tells can be stored here.
    */
-  isNear(other: Pick<OtherClock, 'nowMs' | 'askedMs'>): boolean {
-    return Math.abs(this.#aheadOf(other)) <= skewMs;
+  isNear(other: Pick<PeerClockSample, 'nowMs' | 'askedMs'>): boolean {
+    return Math.abs(this.#peerOffsetMs(other)) <= clockSkewToleranceMs;
   }
 
   /** Call this when another member answered about `from`. */
-  add(other: OtherClock): void {
+  add(other: PeerClockSample): void {
     const round = this.#round;
     if (round === undefined) return;
     if (!this.isNear(other)) {
       round.apart++;
-      round.apartMs = Math.min(round.apartMs, Math.abs(this.#aheadOf(other)));
+      round.apartMs = Math.min(round.apartMs, Math.abs(this.#peerOffsetMs(other)));
       return;
     }
     round.near++;
@@ -150,10 +150,10 @@ export class ClockComparison {
   }
 
   /** What is remembered here and there of the last revisions, from the newest on. */
-  *#pairs(others: TimesTable, last: number, first: number): Generator<Pair, void, void> {
+  *#pairedTimestamps(others: RevisionTimesTable, last: number, first: number): Generator<TimestampComparison, void, void> {
     let revision = last;
     // Where one has a run, the other may have two.
-    for (let i = 0; i < 2 * runsCompared && revision >= first; i++) {
+    for (let i = 0; i < 2 * timestampRunsToCompare && revision >= first; i++) {
       const [own, other] = [this.#times.table.find(revision), others.find(revision)];
       if (own === undefined || other === undefined) return;
       const from = Math.max(own.first, other.first, first);
@@ -163,21 +163,21 @@ export class ClockComparison {
   }
 
   /** Whether another member is certain that one of the last revisions was written much earlier than it arrived here. */
-  #wasEarlier(others: TimesTable, last: number): boolean {
-    for (const { time, otherTime, isCertain } of this.#pairs(others, last, 2))
-      if (isCertain && otherTime > 0 && (time - otherTime) * 1000 > skewMs) return true;
+  #wasEarlier(others: RevisionTimesTable, last: number): boolean {
+    for (const { time, otherTime, isCertain } of this.#pairedTimestamps(others, last, 2))
+      if (isCertain && otherTime > 0 && (time - otherTime) * 1000 > clockSkewToleranceMs) return true;
     return false;
   }
 
   /** Whether another member remembers the same times; undefined if it does not remember them. */
-  #compare({ stretch, last }: Doubt, others: TimesTable): { readonly certain?: boolean; readonly shown?: boolean } {
+  #compare({ stretch, last }: UncertainTimeRange, others: RevisionTimesTable): { readonly certain?: boolean; readonly shown?: boolean } {
     // One of these times tells nothing about another.
-    const isEach = isSameClock(stretch, manyClocks);
+    const isEach = isSameClock(stretch, mixedClocksId);
     const isSame: { certain?: boolean; shown?: boolean } = {};
     let isWhole = false;
-    for (const { first, time, otherTime, isCertain } of this.#pairs(others, last, stretch.first)) {
+    for (const { first, time, otherTime, isCertain } of this.#pairedTimestamps(others, last, stretch.first)) {
       const kind = isCertain ? 'certain' : 'shown';
-      if (time > 0 && (otherTime > 0 || isEach)) isSame[kind] = isSame[kind] !== false && Math.abs(time - otherTime) * 1000 <= skewMs;
+      if (time > 0 && (otherTime > 0 || isEach)) isSame[kind] = isSame[kind] !== false && Math.abs(time - otherTime) * 1000 <= clockSkewToleranceMs;
       isWhole = first === stretch.first;
     }
     if (!isEach) return isSame;
@@ -191,9 +191,9 @@ export class ClockComparison {
    *
    * @param members  how many remember times, with this one
    */
-  isClear(members: number): boolean {
+  isConclusive(members: number): boolean {
     const round = this.#round;
-    if (round === undefined || !isMost(round.near + 1, members)) return false;
+    if (round === undefined || !isMajority(round.near + 1, members)) return false;
     if (round.doubt !== undefined) return round.isRight !== undefined;
     // A member that agrees may have been reached late, too.
     return round.isLate || round.last <= this.#times.comparedUpTo;
@@ -202,30 +202,30 @@ export class ClockComparison {
   /**
    * Ends the round.
    *
-   * @param members  see `isClear`
+   * @param members  see `isConclusive`
    * @returns times that are wrong, and have to be forgotten
    */
-  end(members: number): Doubt | undefined {
-    const round = this.#round as Round;
+  end(members: number): UncertainTimeRange | undefined {
+    const round = this.#round as ComparisonRound;
     this.#round = undefined;
     this.#compared = round.clock;
     const { near, apart, doubt } = round;
-    const isRight = isMost(near + 1, members);
+    const isRight = isMajority(near + 1, members);
     if (!isRight && apart === 0) {
       // Too many are down, or did not answer in time.
-      this.#nextAtMs = this.#clock.mono() + silentMs;
+      this.#nextAtMs = this.#clock.mono() + noResponsePauseMs;
       return undefined;
     }
-    if (isRight && near > 0 && doubt === undefined) this.#times.hasCompared(round.last, round.isLate);
-    if (!isRight) this.#times.isFar();
-    else if (members > 1 || this.#times.isApart) this.#times.isNear(round.revision, this.#vanished(round));
+    if (isRight && near > 0 && doubt === undefined) this.#times.markCompared(round.last, round.isLate);
+    if (!isRight) this.#times.markClockSkewed();
+    else if (members > 1 || this.#times.isApart) this.#times.isNear(round.revision, this.#hasSkewVanished(round));
     this.#apart = isRight ? undefined : { clock: round.clock, ms: round.apartMs, atMs: this.#clock.mono() };
     if (doubt === undefined || !isRight) {
       this.#doubtsUpTo = Infinity;
       this.#nextAtMs = this.#clock.mono() + compareMs;
       return undefined;
     }
-    const isTrue = round.isRight ?? (this.#isPresumed(round, doubt, members) ? true : undefined);
+    const isTrue = round.isRight ?? (this.#isPresumedCorrect(round, doubt, members) ? true : undefined);
     if (isTrue === true) this.#times.trust(doubt);
     // Older times come next, and those that remain in doubt again after them.
     this.#doubtsUpTo = doubt.stretch.first - 1;
@@ -237,18 +237,18 @@ export class ClockComparison {
    * Whether a difference to other clocks has vanished at once although nobody set the one here. After
    * an unnoticed pause, it would shrink slowly, or this clock would have been set.
    */
-  #vanished({ clock }: Round): boolean {
+  #hasSkewVanished({ clock }: ComparisonRound): boolean {
     const apart = this.#apart;
     if (apart === undefined || !isSameClock(apart.clock, clock)) return false;
-    return apart.ms > 2 * skewMs && this.#clock.mono() - apart.atMs <= 3 * compareMs;
+    return apart.ms > 2 * clockSkewToleranceMs && this.#clock.mono() - apart.atMs <= 3 * compareMs;
   }
 
   /** Whether times count as right although no member is certain. */
-  #isPresumed({ same, different }: Round, doubt: Doubt, members: number): boolean {
+  #isPresumedCorrect({ same, different }: ComparisonRound, doubt: UncertainTimeRange, members: number): boolean {
     const times = this.#times;
     if (!times.isPlausible(doubt) || !times.isNewest(doubt)) return false;
-    return members === 1 ? times.isUnset : same > 0 && isMost(same + 1, same + 1 + different);
+    return members === 1 ? times.isClockUnchanged : same > 0 && isMajority(same + 1, same + 1 + different);
   }
 }
 
-const isMost = (count: number, all: number): boolean => 2 * count > all;
+const isMajority = (count: number, all: number): boolean => 2 * count > all;

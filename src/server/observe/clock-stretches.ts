@@ -13,7 +13,7 @@ export interface ClockId {
 }
 
 /** Revisions whose times are by one clock. */
-export interface ClockStretch extends ClockId {
+export interface ClockEpoch extends ClockId {
   /** The first revision. The stretch lasts until that of the next one. */
   readonly first: number;
   /** The revision before existed at that time, by this clock, ms since 1970. */
@@ -21,70 +21,70 @@ export interface ClockStretch extends ClockId {
 }
 
 /** Clock differences up to this are considered normal, ms. */
-export const skewMs = 5000;
+export const clockSkewToleranceMs = 5000;
 /** A clock that differs by less is the same one, ms. Systems may round the time since their start to seconds. */
-const sameMs = 2000;
+const sameClockToleranceMs = 2000;
 /** Maximum number of stretches. The times of the oldest are unknown until the next start. */
-const stretchesMax = 200;
+const epochsMax = 200;
 /** Later than any time, ms since 1970. */
-export const neverMs = 8.64e15;
+export const farFutureMs = 8.64e15;
 
 /**
  * Stands for several clocks, so that one time tells nothing about another: entries that were read late
  * have the times in their ids, and a clock that is apart from those of others may be corrected slowly.
  */
-export const manyClocks: ClockId = { boot: 'many', offsetMs: 0 };
+export const mixedClocksId: ClockId = { boot: 'many', offsetMs: 0 };
 
-export const isSameClock = (a: ClockId, b: ClockId): boolean => a.boot === b.boot && Math.abs(a.offsetMs - b.offsetMs) < sameMs;
+export const isSameClock = (a: ClockId, b: ClockId): boolean => a.boot === b.boot && Math.abs(a.offsetMs - b.offsetMs) < sameClockToleranceMs;
 
 /** Whether a clock was ahead of what it shows now. If it was behind instead, the machine may only have been paused. */
-export const wasAhead = ({ boot, offsetMs }: ClockId, now: ClockId): boolean => boot === now.boot && offsetMs > now.offsetMs + skewMs;
+export const wasClockAhead = ({ boot, offsetMs }: ClockId, now: ClockId): boolean => boot === now.boot && offsetMs > now.offsetMs + clockSkewToleranceMs;
 
 /**
  * Whether a stretch only continues the one before. It does not if it is the first to tell since when a
  * revision existed, as that of the first write to a restored store does.
  */
-export const continues = (before: ClockStretch, clock: ClockId, sinceMs: number): boolean =>
-  isSameClock(before, clock) && (before.sinceMs < neverMs || sinceMs >= neverMs);
+export const continuesClockEpoch = (before: ClockEpoch, clock: ClockId, sinceMs: number): boolean =>
+  isSameClock(before, clock) && (before.sinceMs < farFutureMs || sinceMs >= farFutureMs);
 
 /** The stretches that have a revision up to this one. */
-export const upTo = (list: readonly ClockStretch[], revision: number): readonly ClockStretch[] =>
+export const clockEpochsUpTo = (list: readonly ClockEpoch[], revision: number): readonly ClockEpoch[] =>
   list.filter(({ first }) => first <= revision);
 
 /** The revisions from that of the stretch on are by its clock. */
-export function withStretch(list: readonly ClockStretch[], stretch: ClockStretch): readonly ClockStretch[] {
-  const before = upTo(list, stretch.first - 1);
+export function withClockEpoch(list: readonly ClockEpoch[], stretch: ClockEpoch): readonly ClockEpoch[] {
+  const before = clockEpochsUpTo(list, stretch.first - 1);
   const last = before.at(-1);
-  if (last === undefined || !continues(last, stretch, stretch.sinceMs)) return withNewStretch(before, stretch);
+  if (last === undefined || !continuesClockEpoch(last, stretch, stretch.sinceMs)) return withUnmergedClockEpoch(before, stretch);
   return before.length === list.length ? list : before;
 }
 
 /** The same, but the stretch is listed even if it continues the one before. */
-export const withNewStretch = (list: readonly ClockStretch[], stretch: ClockStretch): readonly ClockStretch[] =>
-  [...upTo(list, stretch.first - 1), stretch].slice(-stretchesMax);
+export const withUnmergedClockEpoch = (list: readonly ClockEpoch[], stretch: ClockEpoch): readonly ClockEpoch[] =>
+  [...clockEpochsUpTo(list, stretch.first - 1), stretch].slice(-epochsMax);
 
 /** It is unknown how the clock went that showed the times from this revision on. */
-export function withDoubt(list: readonly ClockStretch[], first: number): readonly ClockStretch[] {
-  const sinceMs = list.find((one) => one.first === first)?.sinceMs ?? neverMs;
-  return [...upTo(list, first - 1), { ...manyClocks, first, sinceMs }];
+export function withUncertainClockEpoch(list: readonly ClockEpoch[], first: number): readonly ClockEpoch[] {
+  const sinceMs = list.find((one) => one.first === first)?.sinceMs ?? farFutureMs;
+  return [...clockEpochsUpTo(list, first - 1), { ...mixedClocksId, first, sinceMs }];
 }
 
 /** The clock was set a little: its times are compared as before. */
-export const renamed = (list: readonly ClockStretch[], was: ClockId, is: ClockId): readonly ClockStretch[] =>
-  merged(list.map((one) => (isSameClock(one, was) ? { ...one, ...is } : one)));
+export const withClockIdReplaced = (list: readonly ClockEpoch[], was: ClockId, is: ClockId): readonly ClockEpoch[] =>
+  mergeEpochs(list.map((one) => (isSameClock(one, was) ? { ...one, ...is } : one)));
 
 /** The times of a stretch up to `last` turned out to be those that this clock would have shown. */
-export function trusted(list: readonly ClockStretch[], stretch: ClockStretch, last: number, clock: ClockId): readonly ClockStretch[] {
+export function withClockEpochTrusted(list: readonly ClockEpoch[], stretch: ClockEpoch, last: number, clock: ClockId): readonly ClockEpoch[] {
   const i = list.findIndex(({ first }) => first === stretch.first);
   const next = list[i + 1]?.first ?? Infinity;
   // More may have been written since the times were compared.
-  const rest = last + 1 < next ? [{ ...(list[i] as ClockStretch), first: last + 1, sinceMs: neverMs }] : [];
-  return i < 0 ? list : merged([...list.slice(0, i), { ...stretch, ...clock }, ...rest, ...list.slice(i + 1)]);
+  const rest = last + 1 < next ? [{ ...(list[i] as ClockEpoch), first: last + 1, sinceMs: farFutureMs }] : [];
+  return i < 0 ? list : mergeEpochs([...list.slice(0, i), { ...stretch, ...clock }, ...rest, ...list.slice(i + 1)]);
 }
 
 /** All times from this revision on turned out to be by this clock. */
-export const trustedFrom = (list: readonly ClockStretch[], first: number, clock: ClockId): readonly ClockStretch[] =>
-  merged(list.map((one) => (one.first >= first ? { ...one, ...clock } : one)));
+export const withClockEpochsTrustedFrom = (list: readonly ClockEpoch[], first: number, clock: ClockId): readonly ClockEpoch[] =>
+  mergeEpochs(list.map((one) => (one.first >= first ? { ...one, ...clock } : one)));
 
-const merged = (list: readonly ClockStretch[]): readonly ClockStretch[] =>
-  list.filter((one, i) => i === 0 || !continues(list[i - 1] as ClockStretch, one, one.sinceMs));
+const mergeEpochs = (list: readonly ClockEpoch[]): readonly ClockEpoch[] =>
+  list.filter((one, i) => i === 0 || !continuesClockEpoch(list[i - 1] as ClockEpoch, one, one.sinceMs));

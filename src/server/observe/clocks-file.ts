@@ -1,39 +1,39 @@
 /**
- * The file of the `ClockStretch`es, as JSON. If it is lost, times that a wrong clock showed are no
+ * The file of the `ClockEpoch`es, as JSON. If it is lost, times that a wrong clock showed are no
  * longer corrected. So no failure here reaches the caller.
  */
 import { type Disk, DiskError, type DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import type { ClockStretch } from './clock-stretches.ts';
+import type { ClockEpoch } from './clock-stretches.ts';
 
 /** The file's name in the folder `member`. */
-export const clocksFileName = 'revision-clocks';
+export const clockEpochsFileName = 'revision-clocks';
 const format = 1;
 /** A larger file is not read: some 100 bytes for each stretch. */
 const bytesMax = 64 * 1024;
 
-export interface ClocksFileOptions {
+export interface ClockEpochsFileOptions {
   readonly disk: Disk;
   readonly log: Log;
   readonly dir: string;
   readonly thread: DiskThread;
 }
 
-export class ClocksFile {
-  readonly #options: ClocksFileOptions;
-  #written: readonly ClockStretch[] = [];
+export class ClockEpochsFile {
+  readonly #options: ClockEpochsFileOptions;
+  #written: readonly ClockEpoch[] = [];
   #hasFailed = false;
-  #isOver = false;
+  #isClosed = false;
 
-  constructor(options: ClocksFileOptions) {
+  constructor(options: ClockEpochsFileOptions) {
     this.#options = options;
   }
 
   get #path(): string {
-    return `${this.#options.dir}/${clocksFileName}`;
+    return `${this.#options.dir}/${clockEpochsFileName}`;
   }
 
-  read(): readonly ClockStretch[] {
+  read(): readonly ClockEpoch[] {
     const { disk, log } = this.#options;
     try {
       const stat = disk.stat(this.#path);
@@ -47,7 +47,7 @@ export class ClocksFile {
       }
       const content = JSON.parse(bytes.toString()) as { format?: unknown; stretches?: unknown } | null;
       if (content?.format !== format || !Array.isArray(content.stretches)) return [];
-      this.#written = content.stretches.filter(isStretch);
+      this.#written = content.stretches.filter(isClockEpoch);
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof SyntaxError)) throw error;
       log.warn('it is unknown when the clock was set; times of earlier revisions may be wrong', { path: this.#path, error: error.message });
@@ -56,17 +56,17 @@ export class ClocksFile {
   }
 
   /** Does nothing if the list is the one that was written before. */
-  write(stretches: readonly ClockStretch[]): void {
+  write(stretches: readonly ClockEpoch[]): void {
     if (stretches !== this.#written) this.#replace(stretches);
   }
 
   /** Writes the list if the last write has failed. */
-  retry(stretches: readonly ClockStretch[]): void {
+  retry(stretches: readonly ClockEpoch[]): void {
     if (this.#hasFailed) this.#replace(stretches);
   }
 
-  #replace(stretches: readonly ClockStretch[]): void {
-    if (this.#isOver) return;
+  #replace(stretches: readonly ClockEpoch[]): void {
+    if (this.#isClosed) return;
     this.#written = stretches;
     this.#hasFailed = false;
     const { disk, dir, thread } = this.#options;
@@ -102,11 +102,11 @@ export class ClocksFile {
 
   /** Submitted jobs are still completed. */
   close(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
   }
 }
 
-function isStretch(value: unknown): value is ClockStretch {
-  const { first, boot, offsetMs, sinceMs } = (value ?? {}) as Partial<Record<keyof ClockStretch, unknown>>;
+function isClockEpoch(value: unknown): value is ClockEpoch {
+  const { first, boot, offsetMs, sinceMs } = (value ?? {}) as Partial<Record<keyof ClockEpoch, unknown>>;
   return typeof boot === 'string' && [first, offsetMs, sinceMs].every((one) => Number.isFinite(one));
 }

@@ -4,10 +4,10 @@
  * are empty or 0, and their help text says so.
  */
 import type { MetricsRegistry } from '../../base/metrics.ts';
-import type { RuntimeFigures } from '../../base/runtime-figures.ts';
+import type { JsRuntimeMetrics } from '../../base/runtime-figures.ts';
 
 /** Figures of the process outside its JavaScript runtime. */
-export interface ThreadFigures {
+export interface RuntimeMetricsSource {
   residentBytes(): number;
   threads(): number;
   /** The number of open resources of the event loop: sockets, timers, files. */
@@ -18,7 +18,7 @@ export interface ThreadFigures {
 const none = 'Nothing of the kind here: always 0.';
 
 /** Metrics of the v2 API and of a proxy, which dashboards query; always zero. */
-export function registerStoreNames(r: MetricsRegistry): void {
+export function registerLegacyV2Metrics(r: MetricsRegistry): void {
   r.counter('etcd_debugging_store_expires_total', `Expired keys of the v2 store. ${none}`);
   r.counter('etcd_debugging_store_watch_requests_total', `Watches of the v2 store. ${none}`);
   r.gauge('etcd_debugging_store_watchers', `Watchers of the v2 store. ${none}`);
@@ -30,7 +30,7 @@ export function registerStoreNames(r: MetricsRegistry): void {
 }
 
 /** Registers metrics under the names of Go's runtime. */
-export function registerRuntimeNames(r: MetricsRegistry, f: RuntimeFigures, p: ThreadFigures): void {
+export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics, p: RuntimeMetricsSource): void {
   const gauge = (name: string, help: string, value: () => number): void => r.read(name, 'gauge', help, value);
   const counter = (name: string, help: string, value: () => number): void => r.read(name, 'counter', help, value);
   const zero = (): number => 0;

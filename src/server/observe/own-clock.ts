@@ -1,6 +1,6 @@
 /** Notices when the clock of this machine was set, or when the machine was paused. */
 import type { Clock } from '../../base/clock.ts';
-import { type ClockId, skewMs } from './clock-stretches.ts';
+import { type ClockId, clockSkewToleranceMs } from './clock-stretches.ts';
 
 /** Smaller steps need not be noted, ms. Systems may round the time since their start to seconds. */
 const stepMsMin = 1000;
@@ -16,7 +16,7 @@ export interface ClockReading {
   readonly ageMs: number;
 }
 
-export class OwnClock {
+export class ClockStepDetector {
   readonly #clock: Clock;
   /** Call with the clock before and after a step. Time synchronisation makes small ones. */
   readonly #onStep: (was: ClockId, is: ClockId, isSmall: boolean) => void;
@@ -48,7 +48,7 @@ export class OwnClock {
     const stepMs = was === undefined ? 0 : Math.abs(offsetMs - was.offsetMs);
     if (was === undefined || stepMs > stepMsMin) {
       const is = (this.#id = { boot: boot as string, offsetMs });
-      if (was !== undefined) this.#onStep(was, is, stepMs <= skewMs);
+      if (was !== undefined) this.#onStep(was, is, stepMs <= clockSkewToleranceMs);
     }
     return { id: this.#id as ClockId, wallMs, ageMs };
   }

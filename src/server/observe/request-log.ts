@@ -19,15 +19,15 @@ import { Code } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
-import { logTrace, type Step, traceMessage, traceThresholdMs, wallTime } from '../../base/step-trace.ts';
-import type { HandledCall, MethodObserver, WireObserver } from '../../wire/observer.ts';
+import { logTraceIfSlow, type TraceStep, slowTraceLogMessage, slowTraceThresholdMs, formatLogTimestamp } from '../../base/step-trace.ts';
+import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
-import { keyTexts, putText, rangeText, txnText } from '../txn/request-text.ts';
+import { formatRequestKeys, formatPutForLog, formatRangeForLog, formatTxnForLog } from '../txn/request-text.ts';
 
 const slowReadMessage = 'apply request took too long';
 const statsMessage = 'request stats';
 
-export interface RequestLogOptions {
+export interface SlowRequestLogOptions {
   readonly log: Log;
   readonly clock: Clock;
   /** `--warning-unary-request-duration` and `--warning-apply-duration`. */
@@ -44,12 +44,12 @@ export interface RequestLogOptions {
   readonly onSlowRead: () => void;
 }
 
-export class RequestLog implements WireObserver {
-  readonly #inner: WireObserver;
-  readonly #options: RequestLogOptions;
+export class SlowRequestLog implements GrpcCallObserver {
+  readonly #inner: GrpcCallObserver;
+  readonly #options: SlowRequestLogOptions;
 
   /** @param inner  is called first */
-  constructor(inner: WireObserver, options: RequestLogOptions) {
+  constructor(inner: GrpcCallObserver, options: SlowRequestLogOptions) {
     this.#inner = inner;
     this.#options = options;
   }
@@ -60,13 +60,13 @@ export class RequestLog implements WireObserver {
     // The answer's size is reported just before the call's end, in the same turn.
     let answerBytes = 0;
     const { log, slowMs, slowApplyMs } = this.#options;
-    const leastMs = Math.min(slowMs, slowApplyMs, traceThresholdMs);
+    const leastMs = Math.min(slowMs, slowApplyMs, slowTraceThresholdMs);
     return {
       started: () => inner.started(),
       handled: (call, code, durationMs) => {
         inner.handled(call, code, durationMs);
         if (durationMs > leastMs || log.debugEnabled)
-          this.#look(call, { code, durationMs, answerBytes: code === Code.OK ? answerBytes : 0 });
+          this.#inspectCall(call, { code, durationMs, answerBytes: code === Code.OK ? answerBytes : 0 });
       },
       received: (bytes) => inner.received(bytes),
       sent: (bytes) => {
@@ -76,7 +76,7 @@ export class RequestLog implements WireObserver {
     };
   }
 
-  #look(call: HandledCall, end: End): void {
+  #inspectCall(call: CompletedCallInfo, end: CallOutcome): void {
     const { log, slowMs, slowApplyMs, onSlowRead } = this.#options;
     const { durationMs } = end;
     const slowRead = durationMs > slowApplyMs && isRead(call);
@@ -84,17 +84,17 @@ export class RequestLog implements WireObserver {
     // A new or overloaded member may have thousands of slow calls at once: do not build texts that
     // the log would drop.
     const showsRead = slowRead && !log.drops('warn', slowReadMessage);
-    const showsTrace = durationMs > traceThresholdMs && !log.drops('info', traceMessage);
+    const showsTrace = durationMs > slowTraceThresholdMs && !log.drops('info', slowTraceLogMessage);
     const showsStats = log.debugEnabled || (durationMs > slowMs && !log.drops('warn', statsMessage));
     if (!showsRead && !showsTrace && !showsStats) return;
     // Without a request, the call ended before its request had arrived.
-    const seen = call.request === undefined ? undefined : looks.get(call.method.path)?.(call, end.code);
+    const seen = call.request === undefined ? undefined : summarizers.get(call.method.path)?.(call, end.code);
     if (showsRead && seen?.read !== undefined) this.#slowRead(seen.read, call, end);
     if (showsTrace && seen?.trace !== undefined) this.#trace(seen.trace, call, end);
     if (showsStats) this.#stats(call, seen?.stats, end);
   }
 
-  #slowRead(read: SlowRead, call: HandledCall, { durationMs, answerBytes, code }: End): void {
+  #slowRead(read: SlowRead, call: CompletedCallInfo, { durationMs, answerBytes, code }: CallOutcome): void {
     const { log, slowApplyMs } = this.#options;
     log.warn(slowReadMessage, {
       took: formatDuration(durationMs),
@@ -107,16 +107,16 @@ export class RequestLog implements WireObserver {
     });
   }
 
-  #keys({ request }: HandledCall): { readonly keys?: readonly string[] } {
-    const keys = this.#options.showsKeys === true && typeof request === 'object' && request !== null ? keyTexts(request) : [];
+  #keys({ request }: CompletedCallInfo): { readonly keys?: readonly string[] } {
+    const keys = this.#options.showsKeys === true && typeof request === 'object' && request !== null ? formatRequestKeys(request) : [];
     return keys.length === 0 ? {} : { keys };
   }
 
-  #trace(trace: Steps, call: HandledCall, { durationMs }: End): void {
+  #trace(trace: TraceSteps, call: CompletedCallInfo, { durationMs }: CallOutcome): void {
     const { log, clock, applyBeganMs } = this.#options;
     const endMs = clock.mono();
     const startMs = endMs - durationMs;
-    const steps: Step[] = [];
+    const steps: TraceStep[] = [];
     if (trace.written) {
       const began = Math.min(endMs, Math.max(startMs, call.workedMs ?? applyBeganMs()));
       steps.push({ name: 'process raft request', endMs: began }, { name: trace.last, endMs });
@@ -125,13 +125,13 @@ export class RequestLog implements WireObserver {
       if (call.workedMs !== undefined) steps.push({ name: 'range keys from the store', endMs: call.workedMs });
       steps.push({ name: trace.last, endMs });
     }
-    logTrace(log, clock, { operation: trace.operation, detail: trace.detail, startMs, endMs, steps });
+    logTraceIfSlow(log, clock, { operation: trace.operation, detail: trace.detail, startMs, endMs, steps });
   }
 
-  #stats(call: HandledCall, stats: Stats | undefined, { code, durationMs, answerBytes }: End): void {
+  #stats(call: CompletedCallInfo, stats: Stats | undefined, { code, durationMs, answerBytes }: CallOutcome): void {
     const { log, clock } = this.#options;
     const fields = {
-      'start time': wallTime(clock.wall() - durationMs),
+      'start time': formatLogTimestamp(clock.wall() - durationMs),
       'time spent': formatDuration(durationMs),
       remote: call.peer.address,
       'response type': call.method.path,
@@ -149,7 +149,7 @@ export class RequestLog implements WireObserver {
   }
 }
 
-interface End {
+interface CallOutcome {
   readonly code: Code;
   readonly durationMs: number;
   readonly answerBytes: number;
@@ -172,7 +172,7 @@ interface SlowRead {
   readonly response: string;
 }
 
-interface Steps {
+interface TraceSteps {
   readonly operation: string;
   readonly detail: readonly (readonly [string, unknown])[];
   /** Whether the call went through the raft log. */
@@ -180,32 +180,32 @@ interface Steps {
   readonly last: string;
 }
 
-interface Seen {
+interface CallSummary {
   readonly stats: Stats | undefined;
   readonly read: SlowRead | undefined;
   /** Undefined for a failed write, whose steps etcd does not show. */
-  readonly trace: Steps | undefined;
+  readonly trace: TraceSteps | undefined;
 }
 
-function isRead({ method, request }: HandledCall): boolean {
+function isRead({ method, request }: CompletedCallInfo): boolean {
   if (request === undefined) return false;
   return method.path === KV.range.path || (method.path === KV.txn.path && isReadOnlyTxn(request as TxnRequest));
 }
 
-type Look = (call: HandledCall, code: Code) => Seen;
+type CallSummarizer = (call: CompletedCallInfo, code: Code) => CallSummary;
 
-const looks: ReadonlyMap<string, Look> = new Map<string, Look>([
-  [KV.range.path, seenRange],
-  [KV.put.path, seenPut],
-  [KV.deleteRange.path, seenDelete],
-  [KV.txn.path, seenTxn],
-  [KV.compact.path, seenCompaction],
+const summarizers: ReadonlyMap<string, CallSummarizer> = new Map<string, CallSummarizer>([
+  [KV.range.path, summarizeRange],
+  [KV.put.path, summarizePut],
+  [KV.deleteRange.path, summarizeDelete],
+  [KV.txn.path, summarizeTxn],
+  [KV.compact.path, summarizeCompaction],
 ]);
 
-function seenRange(call: HandledCall): Seen {
+function summarizeRange(call: CompletedCallInfo): CallSummary {
   const request = call.request as RangeRequest;
   const rows = call.rows ?? 0;
-  const content = rangeText(request);
+  const content = formatRangeForLog(request);
   return {
     stats: { requestCount: 0, requestBytes: call.requestBytes.length, responseCount: call.rowsInAll ?? 0, content },
     read: { prefix: 'read-only range ', request: content, response: `range_response_count:${rows}` },
@@ -218,7 +218,7 @@ function seenRange(call: HandledCall): Seen {
           ? []
           : ([
               ['response_count', rows],
-              ['response_revision', revisionOf(call)],
+              ['response_revision', readHeaderRevision(call)],
             ] as const)),
       ],
       written: false,
@@ -227,26 +227,26 @@ function seenRange(call: HandledCall): Seen {
   };
 }
 
-function seenPut(call: HandledCall, code: Code): Seen {
+function summarizePut(call: CompletedCallInfo, code: Code): CallSummary {
   const request = call.request as PutRequest;
   const bytes = call.requestBytes.length;
   return {
-    stats: { requestCount: 1, requestBytes: bytes, responseCount: 0, content: putText(request) },
+    stats: { requestCount: 1, requestBytes: bytes, responseCount: 0, content: formatPutForLog(request) },
     read: undefined,
     trace:
       code === Code.OK
-        ? written('put', [
+        ? writeTraceSteps('put', [
             ['key_size', request.key.length],
             ['req_size', bytes],
-            ['response_revision', revisionOf(call)],
+            ['response_revision', readHeaderRevision(call)],
           ])
         : undefined,
   };
 }
 
-function seenDelete(call: HandledCall): Seen {
-  const content = rangeText(call.request as DeleteRangeRequest);
-  const deleted = decoded(call, DeleteRangeResponse)?.deleted ?? 0;
+function summarizeDelete(call: CompletedCallInfo): CallSummary {
+  const content = formatRangeForLog(call.request as DeleteRangeRequest);
+  const deleted = decodeResponse(call, DeleteRangeResponse)?.deleted ?? 0;
   return {
     stats: { requestCount: 0, requestBytes: call.requestBytes.length, responseCount: deleted, content },
     read: undefined,
@@ -254,15 +254,15 @@ function seenDelete(call: HandledCall): Seen {
   };
 }
 
-function seenTxn(call: HandledCall, code: Code): Seen {
+function summarizeTxn(call: CompletedCallInfo, code: Code): CallSummary {
   const request = call.request as TxnRequest;
-  const answer = decoded(call, TxnResponse);
+  const answer = decodeResponse(call, TxnResponse);
   const readOnly = isReadOnlyTxn(request);
   // Count the operations of the branch that ran.
   const ops = answer === undefined ? [] : answer.succeeded ? request.success : request.failure;
   let bytes = 0;
   for (const op of ops) bytes += RequestOp.encode(op).length;
-  const content = txnText(request);
+  const content = formatTxnForLog(request);
   const ranges = (answer?.responses ?? [])
     .filter((r) => r.responseRange !== undefined)
     .map((r) => `range_response_count:${r.responseRange?.kvs.length ?? 0}`);
@@ -277,43 +277,43 @@ function seenTxn(call: HandledCall, code: Code): Seen {
     trace: readOnly
       ? { operation: 'transaction', detail, written: false, last: 'assemble the response' }
       : code === Code.OK
-        ? written('transaction', detail)
+        ? writeTraceSteps('transaction', detail)
         : undefined,
   };
 }
 
-function seenCompaction(call: HandledCall, code: Code): Seen {
+function summarizeCompaction(call: CompletedCallInfo, code: Code): CallSummary {
   const { revision, physical } = call.request as CompactionRequest;
   const detail = [
     ['revision', revision],
-    ['response_revision', revisionOf(call)],
+    ['response_revision', readHeaderRevision(call)],
   ] as const;
   const last = physical ? 'physically apply compaction' : 'schedule compaction';
-  return { stats: undefined, read: undefined, trace: code === Code.OK ? written('compact', detail, last) : undefined };
+  return { stats: undefined, read: undefined, trace: code === Code.OK ? writeTraceSteps('compact', detail, last) : undefined };
 }
 
-function written(operation: string, detail: Steps['detail'], last = 'apply to the store'): Steps {
+function writeTraceSteps(operation: string, detail: TraceSteps['detail'], last = 'apply to the store'): TraceSteps {
   return { operation, detail, written: true, last };
 }
 
 /** The longest answer that is decoded again for the log, in bytes. */
-const answerBytesMax = 1024 * 1024;
+const responseBytesMax = 1024 * 1024;
 
 /** Decodes the answer again, unless it is too large. */
-function decoded<T>(call: HandledCall, codec: { decode(bytes: Uint8Array): T }): T | undefined {
+function decodeResponse<T>(call: CompletedCallInfo, codec: { decode(bytes: Uint8Array): T }): T | undefined {
   const { answer } = call;
   if (answer === undefined) return undefined;
   let bytes = 0;
   for (const part of answer) bytes += part.length;
-  return bytes > answerBytesMax ? undefined : codec.decode(Buffer.concat(answer));
+  return bytes > responseBytesMax ? undefined : codec.decode(Buffer.concat(answer));
 }
 
 /** The revision in the header, which is the first part of the answer. */
-function revisionOf(call: HandledCall): number {
+function readHeaderRevision(call: CompletedCallInfo): number {
   const first = call.answer?.[0];
   return first === undefined ? 0 : (DeleteRangeResponse.decode(first).header?.revision ?? 0);
 }
 
-function errorText(call: HandledCall, code: Code): string {
+function errorText(call: CompletedCallInfo, code: Code): string {
   return call.failure?.message ?? (code === Code.Canceled ? 'context canceled' : 'context deadline exceeded');
 }

@@ -9,43 +9,43 @@ import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import { converted } from '../../store/times/rebuild.ts';
-import type { Run } from '../../store/times/run-block.ts';
-import { encodeTimes, TimesFile } from '../../store/times/times-file.ts';
-import type { TimesTable } from '../../store/times/times-table.ts';
-import { rootUser } from '../auth/bucket-auth-store.ts';
+import { mapTimesTableRuns } from '../../store/times/rebuild.ts';
+import type { RevisionTimeRun } from '../../store/times/run-block.ts';
+import { encodeRevisionTimes, RevisionTimesFile } from '../../store/times/times-file.ts';
+import type { RevisionTimesTable } from '../../store/times/times-table.ts';
+import { rootUserName } from '../auth/bucket-auth-store.ts';
 import {
   type ClockId,
-  type ClockStretch,
-  continues,
+  type ClockEpoch,
+  continuesClockEpoch,
   isSameClock,
-  manyClocks,
-  neverMs,
-  renamed,
-  skewMs,
-  trusted,
-  trustedFrom,
-  upTo,
-  wasAhead,
-  withDoubt,
-  withNewStretch,
-  withStretch,
+  mixedClocksId,
+  farFutureMs,
+  withClockIdReplaced,
+  clockSkewToleranceMs,
+  withClockEpochTrusted,
+  withClockEpochsTrustedFrom,
+  clockEpochsUpTo,
+  wasClockAhead,
+  withUncertainClockEpoch,
+  withUnmergedClockEpoch,
+  withClockEpoch,
 } from './clock-stretches.ts';
-import { ClocksFile } from './clocks-file.ts';
-import { OwnClock } from './own-clock.ts';
+import { ClockEpochsFile } from './clocks-file.ts';
+import { ClockStepDetector } from './own-clock.ts';
 
 /** The file's name in the folder `member`. */
-export const revisionTimesName = 'revision-times';
-const skewSeconds = skewMs / 1000;
+export const revisionTimesFileName = 'revision-times';
+const skewSeconds = clockSkewToleranceMs / 1000;
 /** How many times are compared with those of other members: those of the last runs. */
-export const runsCompared = 10;
+export const timestampRunsToCompare = 10;
 /** How many times `findMissing` looks at: that takes less than a millisecond. */
 const runsSearched = 1000;
 /** Nothing to send in this turn. */
 const pause = new Uint8Array(0);
 
 /** What is known about a revision. */
-export interface Written {
+export interface RevisionTimeAndUser {
   /** Seconds since 1970; 0 if unknown. */
   readonly time: number;
   /** Empty without authentication, if a lease expired or root revoked it, or if unknown. */
@@ -62,7 +62,7 @@ export interface RevisionTimesOptions {
 }
 
 /** The entry that is being applied. */
-export interface AppliedEntry {
+export interface AppliedEntryTiming {
   /**
    * Whether the entry was written some time ago: the member reads its log after a start, or catches
    * up with the others.
@@ -76,21 +76,21 @@ export interface AppliedEntry {
 }
 
 /** Times that are in doubt, since they are by another clock than that of now. */
-export interface Doubt {
-  readonly stretch: ClockStretch;
+export interface UncertainTimeRange {
+  readonly stretch: ClockEpoch;
   /** The last revision. */
   readonly last: number;
 }
 
 export class RevisionTimes {
-  readonly #clock: OwnClock;
-  readonly #file: TimesFile;
+  readonly #clock: ClockStepDetector;
+  readonly #file: RevisionTimesFile;
   readonly #thread: DiskThread;
   /**
    * The times of all revisions. A new table replaces it when times become known or revisions are
    * deleted.
    */
-  table: TimesTable;
+  table: RevisionTimesTable;
   /**
    * No time before this revision is missing that another member may know; undefined if none is
    * missing. Revision 1 is the empty store.
@@ -104,8 +104,8 @@ export class RevisionTimes {
    * Whether this program, and no other, wrote the newest revisions that the store had at the start.
    */
   #isInStep = false;
-  readonly #clocks: ClocksFile;
-  #stretches: readonly ClockStretch[];
+  readonly #clocks: ClockEpochsFile;
+  #epochs: readonly ClockEpoch[];
   /** The clock of the newest times before this start, and the first clock after it. */
   readonly #clockBefore: ClockId | undefined;
   #clockFirst: ClockId | undefined;
@@ -118,7 +118,7 @@ export class RevisionTimes {
   /** When the store was opened, ms since the machine started. */
   #openedAtMs = 0;
   /** Other members have shown that the clock went right until this revision; undefined if there are no others. */
-  #rightUpTo: number | undefined;
+  #verifiedUpTo: number | undefined;
   /** The newest revision whose time was compared with those of other members, or does not have to be. */
   #comparedUpTo = 0;
   /** Whether the clocks of most members show another time than the one here. */
@@ -132,19 +132,19 @@ export class RevisionTimes {
   readonly newestIdMs: number | undefined;
 
   constructor({ clock, disk, log, dir, isNew }: RevisionTimesOptions) {
-    this.#clock = new OwnClock(clock, (was, is, isSmall) => this.#stepped(was, is, isSmall));
+    this.#clock = new ClockStepDetector(clock, (was, is, isSmall) => this.#onClockStep(was, is, isSmall));
     // Use the same thread as the store's commits. So whatever is written here before a commit is
     // durable when the commit is.
     this.#thread = disk.thread('revlog');
-    this.#file = new TimesFile({ disk, clock, log, path: `${dir}/${revisionTimesName}`, thread: this.#thread });
+    this.#file = new RevisionTimesFile({ disk, clock, log, path: `${dir}/${revisionTimesFileName}`, thread: this.#thread });
     this.table = this.#file.read();
-    this.#clocks = new ClocksFile({ disk, log, dir, thread: this.#thread });
-    this.#stretches = upTo(this.#clocks.read(), this.table.last);
+    this.#clocks = new ClockEpochsFile({ disk, log, dir, thread: this.#thread });
+    this.#epochs = clockEpochsUpTo(this.#clocks.read(), this.table.last);
     // Earlier versions did not store by which clock the times were taken.
     const first = Math.max(2, this.table.first);
-    if (first <= this.table.last && first < (this.#stretches[0]?.first ?? Infinity))
-      this.#stretches = [{ first, boot: '', offsetMs: 0, sinceMs: neverMs }, ...this.#stretches];
-    this.#clockBefore = this.#stretches.at(-1);
+    if (first <= this.table.last && first < (this.#epochs[0]?.first ?? Infinity))
+      this.#epochs = [{ first, boot: '', offsetMs: 0, sinceMs: farFutureMs }, ...this.#epochs];
+    this.#clockBefore = this.#epochs.at(-1);
     this.newestIdMs = isNew || this.#file.idMs > 0 ? this.#file.idMs : undefined;
   }
 
@@ -155,7 +155,7 @@ export class RevisionTimes {
   forgetAfter(revision = this.#revision): void {
     if (this.table.last <= revision) return;
     this.table = this.table.upTo(revision);
-    this.#stretches = upTo(this.#stretches, revision);
+    this.#epochs = clockEpochsUpTo(this.#epochs, revision);
     this.save();
   }
 
@@ -172,7 +172,7 @@ export class RevisionTimes {
   }
 
   /** Call this when an entry was applied. `revision` is the store's revision after it. */
-  applied(revision: number, request: InternalRaftRequest, entry: AppliedEntry): void {
+  applied(revision: number, request: InternalRaftRequest, entry: AppliedEntryTiming): void {
     if (revision === this.#revision) return;
     this.#revision = revision;
     const { id, wallMs, ageMs } = this.#clock.read();
@@ -188,22 +188,22 @@ export class RevisionTimes {
     const time = entry.isLate ? this.#timeOfLate(entry, header?.ID ?? 0n) : Math.floor(wallMs / 1000);
     if (!entry.isLate && !this.isApart) {
       // If the revision before has no time, only a new stretch tells since when it existed.
-      if (this.table.endsUnknown) this.#stretches = withNewStretch(this.#stretches, { ...id, first: revision, sinceMs });
-      else this.#takenBy(id, revision, sinceMs);
-    } else if (!entry.isLate || !this.#isNext(time)) this.#takenBy(manyClocks, revision, neverMs);
-    if (time === 0) this.#misses(revision);
+      if (this.table.isLatestTimeUnknown) this.#epochs = withUnmergedClockEpoch(this.#epochs, { ...id, first: revision, sinceMs });
+      else this.#recordClock(id, revision, sinceMs);
+    } else if (!entry.isLate || !this.#isNext(time)) this.#recordClock(mixedClocksId, revision, farFutureMs);
+    if (time === 0) this.#markMissing(revision);
     this.table.add(revision, time, userOf(request));
   }
 
   /** Notes the clock of a new revision. That creates nothing while it stays the same, since this runs for each entry. */
-  #takenBy(clock: ClockId, first: number, sinceMs: number): void {
-    const newest = this.#stretches[this.#stretches.length - 1];
-    if (newest !== undefined && newest.first < first && continues(newest, clock, sinceMs)) return;
-    this.#stretches = withStretch(this.#stretches, { ...clock, first, sinceMs });
+  #recordClock(clock: ClockId, first: number, sinceMs: number): void {
+    const newest = this.#epochs[this.#epochs.length - 1];
+    if (newest !== undefined && newest.first < first && continuesClockEpoch(newest, clock, sinceMs)) return;
+    this.#epochs = withClockEpoch(this.#epochs, { ...clock, first, sinceMs });
   }
 
   /** The time of this revision is unknown here, but other members may tell it later. */
-  #misses(revision: number): void {
+  #markMissing(revision: number): void {
     this.missingFrom = Math.min(this.missingFrom ?? revision, revision);
     this.gaps++;
   }
@@ -212,8 +212,8 @@ export class RevisionTimes {
     const first = this.table.last + 1;
     // Revision 1 is the empty store.
     if (last > 1) {
-      this.#misses(first);
-      this.#stretches = withStretch(this.#stretches, { ...clock, first, sinceMs: neverMs });
+      this.#markMissing(first);
+      this.#epochs = withClockEpoch(this.#epochs, { ...clock, first, sinceMs: farFutureMs });
     }
     this.table.add(last, 0, undefined);
   }
@@ -222,7 +222,7 @@ export class RevisionTimes {
    * The time when a late entry was proposed, taken from its id; 0 if unknown. The id tells it only
    * for requests of this member, and not if another program used the directory in between.
    */
-  #timeOfLate(entry: AppliedEntry, id: bigint): number {
+  #timeOfLate(entry: AppliedEntryTiming, id: bigint): number {
     const ms = this.#isInStep ? entry.proposedAt(id) : undefined;
     if (ms === undefined) return 0;
     const time = Math.floor(ms / 1000);
@@ -237,17 +237,17 @@ export class RevisionTimes {
   }
 
   /** The clock was set, or the machine paused. */
-  #stepped(was: ClockId, is: ClockId, isSmall: boolean): void {
-    if (isSmall) this.#stretches = renamed(this.#stretches, was, is);
-    else if (this.#rightUpTo !== undefined) {
+  #onClockStep(was: ClockId, is: ClockId, isSmall: boolean): void {
+    if (isSmall) this.#epochs = withClockIdReplaced(this.#epochs, was, is);
+    else if (this.#verifiedUpTo !== undefined) {
       // It may have gone wrong at any time after the others had last shown that it was right.
-      this.#doubtFrom(this.#rightUpTo + 1);
-      this.#rightUpTo = this.table.last;
+      this.#markUncertainFrom(this.#verifiedUpTo + 1);
+      this.#verifiedUpTo = this.table.last;
     }
   }
 
-  #doubtFrom(first: number): void {
-    if (first <= this.table.last) this.#stretches = withDoubt(this.#stretches, first);
+  #markUncertainFrom(first: number): void {
+    if (first <= this.table.last) this.#epochs = withUncertainClockEpoch(this.#epochs, first);
   }
 
   /** The clock as it is. */
@@ -275,14 +275,14 @@ export class RevisionTimes {
    */
   isNear(revision: number, wasRight: boolean): void {
     if (this.isApart) {
-      if (wasRight && this.#rightUpTo !== undefined) this.#stretches = trustedFrom(this.#stretches, this.#rightUpTo + 1, this.clock);
+      if (wasRight && this.#verifiedUpTo !== undefined) this.#epochs = withClockEpochsTrustedFrom(this.#epochs, this.#verifiedUpTo + 1, this.clock);
       // The others can tell now what is missing.
       this.gaps++;
       // If the clock was corrected slowly, the machine did not know either when the newest revision was written.
       this.#thereMs = this.#clock.read().ageMs;
     }
     this.isApart = false;
-    this.#rightUpTo = revision;
+    this.#verifiedUpTo = revision;
   }
 
   get comparedUpTo(): number {
@@ -292,7 +292,7 @@ export class RevisionTimes {
   /** The revision up to which the next times are to be compared with those of other members. */
   get comparable(): number {
     let last = this.#comparedUpTo;
-    for (let i = 0; i < runsCompared; i++) {
+    for (let i = 0; i < timestampRunsToCompare; i++) {
       const next = this.table.stretch(last + 1);
       // Others may know many times where one run is unknown here.
       if (next === undefined || (i > 0 && next.run.time === 0)) break;
@@ -306,33 +306,33 @@ export class RevisionTimes {
    *
    * @param wereLate  whether other members had been told of some of these revisions much earlier
    */
-  hasCompared(revision: number, wereLate: boolean): void {
-    if (wereLate) this.#doubtFrom(this.#comparedUpTo + 1);
+  markCompared(revision: number, wereLate: boolean): void {
+    if (wereLate) this.#markUncertainFrom(this.#comparedUpTo + 1);
     // Members were told of most of what lies between while they caught up, and know that.
     this.#comparedUpTo = Math.max(revision, this.#firstOfRuns(this.table.last) - 1);
   }
 
   /** Call this when most members' clocks show another time than the one here. */
-  isFar(): void {
+  markClockSkewed(): void {
     if (this.isApart) return;
     this.isApart = true;
-    this.#doubtFrom((this.#rightUpTo ?? this.#openedUpTo ?? 0) + 1);
-    this.#rightUpTo ??= this.table.last;
+    this.#markUncertainFrom((this.#verifiedUpTo ?? this.#openedUpTo ?? 0) + 1);
+    this.#verifiedUpTo ??= this.table.last;
   }
 
   /**
    * The newest revisions up to `last` whose times are in doubt; undefined if there are none. Those
    * before `compacted` do not count.
    */
-  doubtUpTo(last: number, compacted: number): Doubt | undefined {
+  uncertainRangeUpTo(last: number, compacted: number): UncertainTimeRange | undefined {
     const now = this.clock;
-    const list = this.#stretches;
+    const list = this.#epochs;
     for (let i = list.length - 1; i >= 0; i--) {
-      const stretch = list[i] as ClockStretch;
+      const stretch = list[i] as ClockEpoch;
       const end = (list[i + 1]?.first ?? this.table.last + 1) - 1;
       if (end < compacted) break;
       if (end > last || isSameClock(stretch, now)) continue;
-      const doubt: Doubt = { stretch, last: end };
+      const doubt: UncertainTimeRange = { stretch, last: end };
       if (this.#latestIn(doubt) > 0) return doubt;
       // Where no time is known, none is wrong.
       this.trust(doubt);
@@ -341,7 +341,7 @@ export class RevisionTimes {
   }
 
   /** The latest known time, in seconds since 1970; 0 if there is none. */
-  #latestIn({ stretch, last }: Doubt): number {
+  #latestIn({ stretch, last }: UncertainTimeRange): number {
     return this.table.within(stretch.first, last).latest;
   }
 
@@ -349,16 +349,16 @@ export class RevisionTimes {
    * Whether these times can be by a clock that was right until the machine was switched off, and is
    * right since it was started. Only other members could tell more.
    */
-  isPlausible(doubt: Doubt): boolean {
+  isPlausible(doubt: UncertainTimeRange): boolean {
     const { stretch } = doubt;
     const { boot, offsetMs } = this.clock;
-    return stretch.boot !== boot && this.#latestIn(doubt) * 1000 <= this.#openedAtMs + offsetMs + skewMs;
+    return stretch.boot !== boot && this.#latestIn(doubt) * 1000 <= this.#openedAtMs + offsetMs + clockSkewToleranceMs;
   }
 
   /** Whether these times are the last ones before the start. */
-  isNewest({ stretch, last }: Doubt): boolean {
+  isNewest({ stretch, last }: UncertainTimeRange): boolean {
     if (last > (this.#caughtUpTo ?? 0)) return false;
-    if (isSameClock(stretch, manyClocks)) return stretch.first > (this.#openedUpTo ?? 0);
+    if (isSameClock(stretch, mixedClocksId)) return stretch.first > (this.#openedUpTo ?? 0);
     return this.#clockBefore !== undefined && isSameClock(stretch, this.#clockBefore);
   }
 
@@ -368,42 +368,42 @@ export class RevisionTimes {
   }
 
   /** Whether nothing shows that the clock was set since these times. */
-  get isUnset(): boolean {
+  get isClockUnchanged(): boolean {
     const [now, before, first] = [this.clock, this.#clockBefore, this.#clockFirst];
     return first !== undefined && isSameClock(first, now) && (before?.boot !== now.boot || isSameClock(before, now));
   }
 
   /** Call this when these times turned out to be right by the clock as it is now. */
-  trust({ stretch, last }: Doubt): void {
-    this.#stretches = trusted(this.#stretches, stretch, last < this.table.last ? last : Infinity, this.clock);
+  trust({ stretch, last }: UncertainTimeRange): void {
+    this.#epochs = withClockEpochTrusted(this.#epochs, stretch, last < this.table.last ? last : Infinity, this.clock);
   }
 
   /** Returns a table that lacks these times. Call `forgotten` when it has replaced the old one. */
-  without({ stretch: { first }, last }: Doubt): Generator<void, TimesTable, void> {
-    return converted(this.table, (run) => {
+  without({ stretch: { first }, last }: UncertainTimeRange): Generator<void, RevisionTimesTable, void> {
+    return mapTimesTableRuns(this.table, (run) => {
       if (run.first < first) return { run, last: first - 1 };
       return run.first <= last ? { run: { ...run, time: 0 }, last } : { run, last: Infinity };
     });
   }
 
   /** Other members may know the times that `without` left out. */
-  forgotten(doubt: Doubt): void {
-    this.trust({ ...doubt, stretch: { ...doubt.stretch, sinceMs: neverMs } });
-    this.#misses(doubt.stretch.first);
+  forgotten(doubt: UncertainTimeRange): void {
+    this.trust({ ...doubt, stretch: { ...doubt.stretch, sinceMs: farFutureMs } });
+    this.#markMissing(doubt.stretch.first);
   }
 
   /** Leaves out the times of revisions where this table has times by another clock. */
-  fitting(times: TimesTable): Generator<void, TimesTable, void> {
+  withoutOtherClockTimes(times: RevisionTimesTable): Generator<void, RevisionTimesTable, void> {
     return this.#marked(times, (run, isCertain) => (isCertain ? run : { ...run, time: 0 }));
   }
 
   /** Copies a table. `mark` is told whether the times of a run are certain here. */
-  #marked(table: TimesTable, mark: (run: Run, isCertain: boolean) => Run): Generator<void, TimesTable, void> {
+  #marked(table: RevisionTimesTable, mark: (run: RevisionTimeRun, isCertain: boolean) => RevisionTimeRun): Generator<void, RevisionTimesTable, void> {
     const now = this.clock;
-    const stretches = this.#stretches;
-    return converted(table, (run) => {
+    const stretches = this.#epochs;
+    return mapTimesTableRuns(table, (run) => {
       const i = stretches.findLastIndex(({ first }) => first <= run.first);
-      const isCertain = !this.isApart && i >= 0 && isSameClock(stretches[i] as ClockStretch, now);
+      const isCertain = !this.isApart && i >= 0 && isSameClock(stretches[i] as ClockEpoch, now);
       return { run: mark(run, isCertain), last: (stretches[i + 1]?.first ?? Infinity) - 1 };
     });
   }
@@ -421,7 +421,7 @@ export class RevisionTimes {
     const isCompared = from < 0;
     const revision = Math.abs(from);
     let { table } = this;
-    if (isCompared || this.isApart || this.doubtUpTo(Infinity, 0) !== undefined) {
+    if (isCompared || this.isApart || this.uncertainRangeUpTo(Infinity, 0) !== undefined) {
       const last = isCompared ? Math.min(revision, table.last) : table.last;
       const first = isCompared ? this.#firstOfRuns(last) : (table.blocksFrom(revision)[0]?.first ?? 0);
       const steps = this.#marked(table.within(first, last), (run, isCertain) =>
@@ -435,19 +435,19 @@ export class RevisionTimes {
         yield pause;
       }
     }
-    yield* encodeTimes(table, revision, wallMs);
+    yield* encodeRevisionTimes(table, revision, wallMs);
   }
 
   /** The first revision of the last runs up to this one. */
   #firstOfRuns(last: number): number {
     let first = last + 1;
-    for (let i = 0; i < runsCompared && first > 1; i++) first = this.table.find(first - 1)?.first ?? 0;
+    for (let i = 0; i < timestampRunsToCompare && first > 1; i++) first = this.table.find(first - 1)?.first ?? 0;
     return Math.max(first, 1);
   }
 
   /** Call this before the store commits. */
   save(): void {
-    this.#clocks.write(this.#stretches);
+    this.#clocks.write(this.#epochs);
     this.#file.write(this.table, this.idMs());
   }
 
@@ -455,24 +455,24 @@ export class RevisionTimes {
    * Saves what could not be saved before, as on a full disk, and what other members have told since.
    * The store may not commit again for long.
    *
-   * @param bytesMax  see `TimesFile.write`
+   * @param bytesMax  see `RevisionTimesFile.write`
    */
   retrySave(bytesMax?: number): void {
-    this.#clocks.retry(this.#stretches);
+    this.#clocks.retry(this.#epochs);
     this.#file.retry(this.table, this.idMs(), bytesMax);
-    if (this.#file.hasOtherThan(this.table)) this.save();
+    if (this.#file.isFromOtherTable(this.table)) this.save();
   }
 
   /**
    * Returns what the clock showed when a revision was written. The time is unknown if that clock may
    * have been wrong, or the one of now is. A member alone cannot tell whether its clock was behind.
    */
-  of(revision: number): Written {
+  of(revision: number): RevisionTimeAndUser {
     const run = this.table.find(revision);
-    const stretch = this.#stretches.findLast(({ first }) => first <= revision);
+    const stretch = this.#epochs.findLast(({ first }) => first <= revision);
     const now = this.clock;
-    const isAlone = this.#rightUpTo === undefined;
-    const isShown = stretch === undefined || isSameClock(stretch, now) || (isAlone && !wasAhead(stretch, now));
+    const isAlone = this.#verifiedUpTo === undefined;
+    const isShown = stretch === undefined || isSameClock(stretch, now) || (isAlone && !wasClockAhead(stretch, now));
     return { time: isShown ? (run?.time ?? 0) : 0, user: run?.user ?? '' };
   }
 
@@ -487,7 +487,7 @@ export class RevisionTimes {
     if (wallMs >= this.#thereMs + now.id.offsetMs) return this.#revision;
     let last = this.#revision;
     let isNextLater = true;
-    for (const stretch of this.#stretches.toReversed()) {
+    for (const stretch of this.#epochs.toReversed()) {
       const { first, sinceMs } = stretch;
       if (isSameClock(stretch, now.id)) {
         // Use the second before, since revisions of the same second may be newer than the given time.
@@ -520,7 +520,7 @@ export class RevisionTimes {
     if (atMs === undefined) return undefined;
     const since = Math.min(this.table.oldest * 1000, this.#openedAtMs + id.offsetMs);
     // A time that is still to come may have passed already, if this clock is behind.
-    const revision = atMs > nowMs + skewMs ? 0 : (this.at(atMs) ?? 0);
+    const revision = atMs > nowMs + clockSkewToleranceMs ? 0 : (this.at(atMs) ?? 0);
     const inDoubt = revision === 0 && atMs >= since ? true : undefined;
     const isApart = inDoubt && this.isApart ? true : undefined;
     return `${JSON.stringify({ revision, since: new Date(since).toISOString(), now: new Date(nowMs).toISOString(), inDoubt, isApart })}\n`;
@@ -546,5 +546,5 @@ export class RevisionTimes {
  */
 function userOf({ header, leaseRevoke }: InternalRaftRequest): string {
   const user = header?.username ?? '';
-  return leaseRevoke !== undefined && user === rootUser ? '' : user;
+  return leaseRevoke !== undefined && user === rootUserName ? '' : user;
 }

@@ -1,23 +1,23 @@
 /** The member's metrics, with etcd's names, labels and buckets. */
-import { keysFrom } from '../../store/key-ranges.ts';
+import { openEndedKeyRange } from '../../store/key-ranges.ts';
 import { alarmName } from '../alarm/alarm-store.ts';
-import { minorText, release } from '../../base/version.ts';
+import { majorMinorVersion, tsetcdVersion } from '../../base/version.ts';
 import { Code } from '../../api/status.ts';
 import type { InternalRaftRequest, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
-import { type Counter, exponentialBuckets, type Family, type Gauge, type Histogram, MetricsRegistry } from '../../base/metrics.ts';
-import type { RuntimeFigures } from '../../base/runtime-figures.ts';
-import type { HandlerTable, Metadata } from '../../wire/call.ts';
-import type { HandledCall, MethodObserver, WireObserver } from '../../wire/observer.ts';
+import { type Counter, exponentialBuckets, type MetricFamily, type Gauge, type Histogram, MetricsRegistry } from '../../base/metrics.ts';
+import type { JsRuntimeMetrics } from '../../base/runtime-figures.ts';
+import type { GrpcHandlerTable, CallMetadata } from '../../wire/call.ts';
+import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
 import type { ApplyResult } from '../../api/proposal.ts';
 import { featureGates } from '../config/flag-table.ts';
 import type { Member } from '../consensus/member.ts';
-import { WatchTimes } from './watch-times.ts';
+import { WatchSendMetrics } from './watch-times.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
 import type { WalObserver } from '../wal/wal.ts';
-import { registerRuntimeNames, registerStoreNames, type ThreadFigures } from './foreign-metrics.ts';
+import { registerGoRuntimeMetrics, registerLegacyV2Metrics, type RuntimeMetricsSource } from './foreign-metrics.ts';
 
 const diskBuckets = exponentialBuckets(0.001, 2, 14);
 const applyBuckets = exponentialBuckets(0.0001, 2, 20);
@@ -93,14 +93,14 @@ const timedMethods: Readonly<Record<string, string>> = {
  * Requests that members make themselves. There is no call to measure, so the time of their apply is
  * reported.
  */
-const ownRequests: ReadonlySet<string> = new Set(['ClusterVersionSet', 'ClusterMemberAttrSet', 'LeaseCheckpoint']);
+const internalRequests: ReadonlySet<string> = new Set(['ClusterVersionSet', 'ClusterMemberAttrSet', 'LeaseCheckpoint']);
 
 /** Streams whose failures are counted, by method. */
 const streamApis: Readonly<Record<string, string>> = { Watch: 'watch', LeaseKeepAlive: 'lease-keepalive', Snapshot: 'snapshot' };
 /** Codes of streams that failed because of the server, not the client. */
-const ownFaults: ReadonlySet<Code> = new Set([Code.Unknown, Code.ResourceExhausted, Code.Internal, Code.DataLoss]);
+const serverErrorCodes: ReadonlySet<Code> = new Set([Code.Unknown, Code.ResourceExhausted, Code.Internal, Code.DataLoss]);
 
-export interface ProcessFigures extends ThreadFigures {
+export interface ProcessMetricsSource extends RuntimeMetricsSource {
   cpuSeconds(): number;
   residentBytes(): number;
   virtualBytes(): number;
@@ -118,8 +118,8 @@ export class ServerMetrics {
   readonly health: {
     readonly success: Counter;
     readonly failures: Counter;
-    readonly check: Family<Gauge>;
-    readonly checks: Family<Counter>;
+    readonly check: MetricFamily<Gauge>;
+    readonly checks: MetricFamily<Counter>;
     readonly ranged: (ok: boolean, ms: number) => void;
   };
   /** Pass this to the WAL. */
@@ -127,7 +127,7 @@ export class ServerMetrics {
   readonly snapshotSave: Histogram;
   readonly snapshotEncode: Histogram;
   readonly snapshotFsync: Histogram;
-  readonly watchTimes = new WatchTimes();
+  readonly watchTimes = new WatchSendMetrics();
   readonly walRepairs: Counter;
   readonly #commit: {
     readonly whole: Histogram;
@@ -135,23 +135,23 @@ export class ServerMetrics {
     readonly spill: Histogram;
     readonly rebalance: Histogram;
   };
-  readonly #streamFailures: Family<Counter>;
+  readonly #streamFailures: MetricFamily<Counter>;
   readonly #inFlight: ReadonlyMap<string, Gauge>;
   readonly #durations: ReadonlyMap<string, Histogram>;
   readonly #lease: { readonly granted: Counter; readonly revoked: Counter; readonly ttl: Histogram };
   readonly #compaction: { readonly total: Histogram; readonly last: Gauge };
   readonly #clock: Clock;
   readonly #readings: Counter;
-  readonly #apply: Family<Histogram>;
-  readonly #request: Family<Histogram>;
-  readonly #requests: Family<Counter>;
-  readonly #rangeDuration: Family<Histogram>;
+  readonly #apply: MetricFamily<Histogram>;
+  readonly #request: MetricFamily<Histogram>;
+  readonly #requests: MetricFamily<Counter>;
+  readonly #rangeDuration: MetricFamily<Histogram>;
   readonly #grpc: {
-    readonly started: Family<Counter>;
-    readonly handled: Family<Counter>;
-    readonly received: Family<Counter>;
-    readonly sent: Family<Counter>;
-    readonly seconds: Family<Histogram> | undefined;
+    readonly started: MetricFamily<Counter>;
+    readonly handled: MetricFamily<Counter>;
+    readonly received: MetricFamily<Counter>;
+    readonly sent: MetricFamily<Counter>;
+    readonly seconds: MetricFamily<Histogram> | undefined;
     readonly receivedBytes: Counter;
     readonly sentBytes: Counter;
   };
@@ -241,7 +241,7 @@ export class ServerMetrics {
     for (const code of ['500', '503']) readings.with(code);
     this.#readings = readings.with('200');
     r.gauge('promhttp_metric_handler_requests_in_flight', 'Readings of these metrics under way.');
-    registerStoreNames(r);
+    registerLegacyV2Metrics(r);
   }
 
   /** Pass this to the backend's disk; called when a commit was written and synced. */
@@ -270,7 +270,7 @@ export class ServerMetrics {
         this.#applyCache.set(field, cached);
       }
       ((ok ? cached.ok : cached.failed) as Histogram).observe(ms / 1000);
-      if (ownRequests.has(name)) this.#request.with(String(ok), name).observe(ms / 1000);
+      if (internalRequests.has(name)) this.#request.with(String(ok), name).observe(ms / 1000);
       if (ok && field !== 'put') this.#appliedOther(request, result);
       return;
     }
@@ -298,7 +298,7 @@ export class ServerMetrics {
   };
 
   /** Pass this to the server of client calls. */
-  observer(): WireObserver {
+  observer(): GrpcCallObserver {
     return { method: (method) => this.#methodObserver(method) };
   }
 
@@ -333,12 +333,12 @@ export class ServerMetrics {
         started.inc();
         inFlight?.add(1);
       },
-      handled(call: HandledCall, code: Code, durationMs: number) {
+      handled(call: CompletedCallInfo, code: Code, durationMs: number) {
         handled[code]?.inc();
         seconds?.observe(durationMs / 1000);
         duration?.observe(durationMs / 1000);
         inFlight?.add(-1);
-        if (streamFailures !== undefined && ownFaults.has(code)) streamFailures.with(streamApis[name] ?? '', 'send').inc();
+        if (streamFailures !== undefined && serverErrorCodes.has(code)) streamFailures.with(streamApis[name] ?? '', 'send').inc();
         if (timed === undefined) return;
         // A request that could not be decoded is undefined.
         if (timed === 'Txn' && call.request !== undefined && isReadOnlyTxn(call.request as TxnRequest))
@@ -359,8 +359,8 @@ export class ServerMetrics {
   }
 
   /** Makes every handler of the table count its calls by the client's API version. */
-  countClients(table: HandlerTable): void {
-    const count = (type: 'unary' | 'stream'): ((metadata: Metadata) => void) => {
+  countClients(table: GrpcHandlerTable): void {
+    const count = (type: 'unary' | 'stream'): ((metadata: CallMetadata) => void) => {
       let lastVersion: string | undefined;
       let last: Counter | undefined;
       return (metadata) => {
@@ -424,7 +424,7 @@ export class ServerMetrics {
     gauge('etcd_server_snapshot_apply_in_progress_total', 'Received snapshots being installed.', () => member.loop.installing);
     gauge('etcd_server_quota_backend_bytes', 'Quota of the backend.', () => member.config.quotaBackendBytes);
     r.gauges('etcd_server_version', 'Version of this server.', ['server_version']).with(version.server).set(1);
-    r.gauges('tsetcd_build_info', 'Release of tsetcd that this member runs.', ['version']).with(release).set(1);
+    r.gauges('tsetcd_build_info', 'Release of tsetcd that this member runs.', ['version']).with(tsetcdVersion).set(1);
     r.gauges('etcd_server_go_version', 'Runtime of this server.', ['server_go_version']).with(version.runtime).set(1);
     r.gauges('etcd_server_id', 'Id of this member.', ['server_id']).with(id).set(1);
     const gates = r.gauges('etcd_server_feature_enabled', 'Feature gates.', ['name', 'stage']);
@@ -436,7 +436,7 @@ export class ServerMetrics {
     r.onCollect(() => {
       clusterVersion.clear();
       const v = member.cluster.version;
-      if (v !== undefined) clusterVersion.with(minorText(v)).set(1);
+      if (v !== undefined) clusterVersion.with(majorMinorVersion(v)).set(1);
       known.clear();
       for (const m of member.cluster.members()) known.with(id, m.id.toString(16)).set(1);
       alarms.clear();
@@ -464,7 +464,7 @@ export class ServerMetrics {
     gauge('tsetcd_disk_bytes', 'Bytes that the files of the store take.', () => member.backend.diskBytes);
     gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', () => kv.currentRev);
     gauge('etcd_debugging_mvcc_compact_revision', 'Compacted revision.', () => kv.compactRev);
-    gauge('etcd_debugging_mvcc_keys_total', 'Keys.', () => member.backend.countLatest(keysFrom(new Uint8Array(0))));
+    gauge('etcd_debugging_mvcc_keys_total', 'Keys.', () => member.backend.countLatest(openEndedKeyRange(new Uint8Array(0))));
     gauge('etcd_debugging_mvcc_total_put_size_in_bytes', 'Bytes put.', () => kv.stats.putBytes);
     counter('etcd_debugging_mvcc_events_total', 'Events sent to watchers.', () => kv.stats.events);
     counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Rows removed by compactions.', () => kv.stats.compactedRows);
@@ -502,7 +502,7 @@ export class ServerMetrics {
     this.registry.read('tsetcd_disk_free_bytes', 'gauge', 'Free space on the disk of the store or of the log, whichever has less.', free);
   }
 
-  bindProcess(p: ProcessFigures): void {
+  bindProcess(p: ProcessMetricsSource): void {
     const r = this.registry;
     r.read('process_cpu_seconds_total', 'counter', 'CPU time of the process.', () => p.cpuSeconds());
     r.read('process_resident_memory_bytes', 'gauge', 'Resident memory.', () => p.residentBytes());
@@ -517,9 +517,9 @@ export class ServerMetrics {
     r.read('os_fd_limit', 'gauge', 'Most file descriptors that may be open.', () => p.maxFds());
   }
 
-  bindRuntime(f: RuntimeFigures, p: ProcessFigures): void {
+  bindRuntime(f: JsRuntimeMetrics, p: ProcessMetricsSource): void {
     const r = this.registry;
-    registerRuntimeNames(r, f, p);
+    registerGoRuntimeMetrics(r, f, p);
     r.gauges('nodejs_version_info', 'Version of Node.', ['version']).with(f.version).set(1);
     r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last reading.', () => f.loopDelay());
     r.read('nodejs_eventloop_utilization', 'gauge', 'Busy share of the event loop, since the last reading.', () => f.loopUtilization());
@@ -531,7 +531,7 @@ export class ServerMetrics {
     r.onCollect(() => {
       for (const [work, ms] of f.turns.take()) longest.with(work).set(ms / 1000);
     });
-    r.familyOf('nodejs_gc_duration_seconds', 'Time of garbage collections.', 'kind', f.gc);
+    r.registerHistograms('nodejs_gc_duration_seconds', 'Time of garbage collections.', 'kind', f.gc);
     const heap = (name: string, help: string, part: 'used' | 'total' | 'limit' | 'external' | 'arrayBuffers'): void =>
       r.read(name, 'gauge', help, () => f.heap()[part]);
     heap('nodejs_heap_size_used_bytes', 'JavaScript heap in use.', 'used');

@@ -9,7 +9,7 @@ import type { ResourceSpans, Span as SpanMessage } from '../../api/gen/otlp-trac
 import { Code, RpcError } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import type { SpanValue } from '../../base/trace.ts';
+import type { SpanAttributeValue } from '../../base/trace.ts';
 import type { Channel } from '../../wire/channel.ts';
 import type { FinishedSpan } from './tracer.ts';
 
@@ -44,7 +44,7 @@ const clockStepMs = 100;
 const flagsLocal = 0x101;
 const flagsRemote = 0x301;
 
-export interface SpanExportOptions {
+export interface OtlpSpanExporterOptions {
   readonly channel: Channel;
   readonly clock: Clock;
   readonly log: Log;
@@ -54,8 +54,8 @@ export interface SpanExportOptions {
   readonly version: string;
 }
 
-export class SpanExport {
-  readonly #options: SpanExportOptions;
+export class OtlpSpanExporter {
+  readonly #options: OtlpSpanExporterOptions;
   readonly #resource: readonly KeyValue[];
   #queue: FinishedSpan[] = [];
   #timer: Timer | undefined;
@@ -69,7 +69,7 @@ export class SpanExport {
   sent = 0;
   lost = 0;
 
-  constructor(options: SpanExportOptions) {
+  constructor(options: OtlpSpanExporterOptions) {
     this.#options = options;
     const { serviceName, instanceId } = options;
     this.#resource = [...(instanceId === '' ? [] : [keyValue('service.instance.id', instanceId)]), keyValue('service.name', serviceName)];
@@ -78,7 +78,7 @@ export class SpanExport {
 
   add(span: FinishedSpan): void {
     if (this.#closed || this.#queue.length >= queueSpansMax) {
-      this.#lose(1, 'the queue is full');
+      this.#dropSpans(1, 'the queue is full');
       return;
     }
     this.#queue.push(span);
@@ -128,28 +128,28 @@ export class SpanExport {
         const { partialSuccess } = await channel.unary(TraceService.export, request, { timeoutMs: exportTimeoutMs });
         const rejected = Math.min(batch.length, partialSuccess?.rejectedSpans ?? 0);
         this.sent += batch.length - rejected;
-        if (rejected > 0) this.#lose(rejected, partialSuccess?.errorMessage ?? '');
+        if (rejected > 0) this.#dropSpans(rejected, partialSuccess?.errorMessage ?? '');
         return;
       } catch (error) {
         const code = error instanceof RpcError ? error.status.code : Code.Unknown;
         const message = error instanceof Error ? error.message : String(error);
-        if (this.#closed || attempt >= attemptsMax || !mayWork.has(code)) {
-          this.#lose(batch.length, message);
+        if (this.#closed || attempt >= attemptsMax || !retryableCodes.has(code)) {
+          this.#dropSpans(batch.length, message);
           return;
         }
-        this.#tell(message);
+        this.#logFailure(message);
         await new Promise<void>((resolve) => clock.after(retryPauseMs, resolve));
       }
     }
   }
 
-  #lose(spans: number, why: string): void {
+  #dropSpans(spans: number, why: string): void {
     this.lost += spans;
     this.#dropped += spans;
-    this.#tell(why);
+    this.#logFailure(why);
   }
 
-  #tell(why: string): void {
+  #logFailure(why: string): void {
     const now = this.#options.clock.mono();
     if (now - this.#lastLogMs < logEveryMs) return;
     this.#lastLogMs = now;
@@ -204,7 +204,7 @@ export class SpanExport {
 }
 
 /** Status codes after which OTLP allows a retry. */
-const mayWork: ReadonlySet<number> = new Set([
+const retryableCodes: ReadonlySet<number> = new Set([
   Code.Canceled,
   Code.DeadlineExceeded,
   Code.Aborted,
@@ -213,7 +213,7 @@ const mayWork: ReadonlySet<number> = new Set([
   Code.DataLoss,
 ]);
 
-function keyValue(key: string, value: SpanValue): KeyValue {
+function keyValue(key: string, value: SpanAttributeValue): KeyValue {
   const none = { stringValue: undefined, boolValue: undefined, intValue: undefined };
   switch (typeof value) {
     case 'string':

@@ -5,22 +5,22 @@
  * off. It removes the times of compacted revisions. All of this runs in slices, and nothing waits for
  * it.
  */
-import { DecodeError } from '../../api/proto-io.ts';
+import { ProtoDecodeError } from '../../api/proto-io.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { Member } from '../consensus/member.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
-import { filled, trimmed } from '../../store/times/rebuild.ts';
-import { decodeTimes, senderNowMs } from '../../store/times/times-file.ts';
-import { TimesTable } from '../../store/times/times-table.ts';
-import { ClockComparison } from './clock-comparison.ts';
+import { fillUnknownTimes, trimCompactedTimes } from '../../store/times/rebuild.ts';
+import { decodeRevisionTimes, readSenderClockMs } from '../../store/times/times-file.ts';
+import { RevisionTimesTable } from '../../store/times/times-table.ts';
+import { PeerClockComparison } from './clock-comparison.ts';
 import { isSameClock } from './clock-stretches.ts';
 import type { RevisionTimes } from './revision-times.ts';
 
 /** Interval of checks whether there is anything to do, ms. */
-const lookMs = 2000;
+const checkIntervalMs = 2000;
 /** The same while times are in doubt because the member has just started, ms. */
-const soonMs = 100;
+const startupCheckIntervalMs = 100;
 /** Duration of the work in one turn, and the pause after it, ms. */
 const sliceMs = 1;
 const pauseMs = 5;
@@ -33,30 +33,30 @@ const growthBytes = 64 * 1024;
  * How often all members are asked for missing times: an answer may be large. Each pause between is
  * twice as long as the one before, ms.
  */
-const askRounds = 12;
-const askAgainMs = 1000;
+const fetchRoundsMax = 12;
+const fetchRetryMs = 1000;
 /** Interval of attempts to save times that no commit of the store has saved, ms. */
 const retrySaveMs = 60_000;
 
-export interface TimesUpkeepOptions {
+export interface RevisionTimesSyncOptions {
   readonly member: Pick<Member, 'clock' | 'memberId' | 'leader' | 'isLate' | 'cluster' | 'kv' | 'backend'>;
   readonly transport: Pick<PeerTransport, 'revisionTimes' | 'activeSince'>;
   readonly times: RevisionTimes;
 }
 
-export class TimesUpkeep {
-  readonly #options: TimesUpkeepOptions;
+export class RevisionTimesSync {
+  readonly #options: RevisionTimesSyncOptions;
   readonly #clock: Clock;
   #next: Timer | undefined;
   #pause: Timer | undefined;
   #isBusy = false;
-  #isOver = false;
+  #isStopped = false;
   /** Members that were already asked for the missing times. */
   readonly #asked = new Set<MemberId>();
   /** How often all were asked, and when they may be asked again, by the monotonic clock, ms. */
   #askRounds = 0;
   #askAtMs = -Infinity;
-  readonly #comparison: ClockComparison;
+  readonly #comparison: PeerClockComparison;
   /** Members that were already asked about their clocks. */
   readonly #compared = new Set<MemberId>();
   /** Members that do not remember times, and since when they are connected: another version may run after that. */
@@ -66,30 +66,30 @@ export class TimesUpkeep {
   #trimmedRev = 0;
   #retrySaveAtMs = -Infinity;
 
-  constructor(options: TimesUpkeepOptions) {
+  constructor(options: RevisionTimesSyncOptions) {
     this.#options = options;
     this.#clock = options.member.clock;
-    this.#comparison = new ClockComparison(this.#clock, options.times);
-    this.#lookOn();
+    this.#comparison = new PeerClockComparison(this.#clock, options.times);
+    this.#scheduleCheck();
   }
 
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     this.#next?.cancel();
     this.#pause?.cancel();
   }
 
-  #lookOn(): void {
+  #scheduleCheck(): void {
     if (this.#clock.mono() >= this.#retrySaveAtMs) {
       this.#retrySaveAtMs = this.#clock.mono() + retrySaveMs;
       this.#options.times.retrySave();
     }
-    this.#look();
+    this.#check();
     const isSoon = this.#comparison.from(this.#options.member.kv.compactRev) !== undefined;
-    this.#next = this.#clock.after(isSoon ? soonMs : lookMs, () => this.#lookOn());
+    this.#next = this.#clock.after(isSoon ? startupCheckIntervalMs : checkIntervalMs, () => this.#scheduleCheck());
   }
 
-  #look(): void {
+  #check(): void {
     const { member, times } = this.#options;
     if (this.#isBusy || member.isLate) return;
     if (times.gaps !== this.#gapsAsked) {
@@ -102,30 +102,30 @@ export class TimesUpkeep {
     const from = this.#comparison.from(compactRev);
     if (from !== undefined) this.#compare(from);
     // While the clock here is wrong, the others could tell nothing: wait until it is corrected.
-    if (!this.#isBusy && !times.isApart && times.findMissing()) this.#ask(times.missingFrom as number);
+    if (!this.#isBusy && !times.isApart && times.findMissing()) this.#fetchMissing(times.missingFrom as number);
     const grown = times.table.bytes > 2 * this.#trimmedBytes + growthBytes;
     if (!this.#isBusy && grown && !compacting && compactRev > this.#trimmedRev) this.#trim(compactRev);
   }
 
   /** Asks the other members one after another for missing times, the leader first. */
-  #ask(from: number): void {
+  #fetchMissing(from: number): void {
     const { transport, times } = this.#options;
     if (transport.revisionTimes === undefined || this.#clock.mono() < this.#askAtMs) return;
-    const { up, down } = this.#left(this.#asked);
+    const { up, down } = this.#remainingPeers(this.#asked);
     const [next] = up;
     if (next === undefined) {
       if (this.#asked.size === 0) return;
       // The others may have learned the times meanwhile.
-      if (++this.#askRounds >= askRounds && down.length === 0) times.missingFrom = undefined;
+      if (++this.#askRounds >= fetchRoundsMax && down.length === 0) times.missingFrom = undefined;
       this.#asked.clear();
-      this.#askAtMs = this.#clock.mono() + askAgainMs * 2 ** (this.#askRounds - 1);
+      this.#askAtMs = this.#clock.mono() + fetchRetryMs * 2 ** (this.#askRounds - 1);
       return;
     }
     this.#isBusy = true;
     this.#asked.add(next);
     const askedMs = this.#clock.mono();
     transport.revisionTimes(next, from, (body) => {
-      const nowMs = body instanceof Buffer ? senderNowMs(body) : 0;
+      const nowMs = body instanceof Buffer ? readSenderClockMs(body) : 0;
       // Earlier versions do not tell their time.
       if (!(body instanceof Buffer) || (nowMs > 0 && !this.#comparison.isNear({ nowMs, askedMs }))) this.#isBusy = false;
       else this.#fill(body);
@@ -136,10 +136,10 @@ export class TimesUpkeep {
     const { times } = this.#options;
     const { table, clock } = times;
     this.#run(
-      (function* (): Generator<void, TimesTable, void> {
-        const other = new TimesTable();
-        yield* decodeTimes(body, other);
-        const full = yield* filled(table, yield* times.fitting(other));
+      (function* (): Generator<void, RevisionTimesTable, void> {
+        const other = new RevisionTimesTable();
+        yield* decodeRevisionTimes(body, other);
+        const full = yield* fillUnknownTimes(table, yield* times.withoutOtherClockTimes(other));
         // The times are by the clock as it was.
         return isSameClock(clock, times.clock) ? full : table;
       })(),
@@ -148,7 +148,7 @@ export class TimesUpkeep {
   }
 
   /** The other members that were not asked, the leader first. */
-  #left(asked: ReadonlySet<MemberId>): { readonly up: readonly MemberId[]; readonly down: readonly MemberId[] } {
+  #remainingPeers(asked: ReadonlySet<MemberId>): { readonly up: readonly MemberId[]; readonly down: readonly MemberId[] } {
     const { member, transport } = this.#options;
     const all = new Set([member.leader, ...member.cluster.members().map((m) => m.id)]);
     const left = [...all].filter((id) => id !== 0n && id !== member.memberId && !asked.has(id));
@@ -164,8 +164,8 @@ export class TimesUpkeep {
     if (!members.some(({ id }) => id === member.memberId)) return;
     for (const [id, since] of this.#unable) if (transport.activeSince(id) !== since) this.#unable.delete(id);
     const able = members.length - members.filter(({ id }) => this.#unable.has(id)).length;
-    const [next] = this.#left(new Set([...this.#compared, ...this.#unable.keys()])).up;
-    if (next === undefined || transport.revisionTimes === undefined || this.#comparison.isClear(able)) {
+    const [next] = this.#remainingPeers(new Set([...this.#compared, ...this.#unable.keys()])).up;
+    if (next === undefined || transport.revisionTimes === undefined || this.#comparison.isConclusive(able)) {
       const wrong = this.#comparison.end(transport.revisionTimes === undefined ? 1 : able);
       this.#compared.clear();
       if (wrong !== undefined) this.#run(times.without(wrong), times.table, () => times.forgotten(wrong));
@@ -176,16 +176,16 @@ export class TimesUpkeep {
     const askedMs = this.#clock.mono();
     transport.revisionTimes(next, -from, (body) => {
       this.#isBusy = false;
-      const nowMs = body instanceof Buffer ? senderNowMs(body) : 0;
+      const nowMs = body instanceof Buffer ? readSenderClockMs(body) : 0;
       if (body !== undefined && nowMs <= 0) this.#unable.set(next, transport.activeSince(next));
       if (!(body instanceof Buffer) || nowMs <= 0) return;
-      const told = new TimesTable();
+      const told = new RevisionTimesTable();
       try {
         // These are a few times only.
-        for (const _ of decodeTimes(body, told));
+        for (const _ of decodeRevisionTimes(body, told));
         this.#comparison.add({ nowMs, askedMs, times: told });
       } catch (error) {
-        if (!(error instanceof DecodeError)) throw error;
+        if (!(error instanceof ProtoDecodeError)) throw error;
       }
     });
   }
@@ -193,15 +193,15 @@ export class TimesUpkeep {
   #trim(compacted: number): void {
     const { member, times } = this.#options;
     this.#trimmedRev = compacted;
-    this.#run(trimmed(times.table, member.backend, compacted), times.table, (table) => (this.#trimmedBytes = table.bytes));
+    this.#run(trimCompactedTimes(times.table, member.backend, compacted), times.table, (table) => (this.#trimmedBytes = table.bytes));
   }
 
   /** Runs `steps`, and replaces `table` by the result, unless it was replaced meanwhile. */
-  #run(steps: Generator<void, TimesTable, void>, table: TimesTable, done?: (result: TimesTable) => void): void {
+  #run(steps: Generator<void, RevisionTimesTable, void>, table: RevisionTimesTable, done?: (result: RevisionTimesTable) => void): void {
     this.#isBusy = true;
     const { times } = this.#options;
     const slice = (): void => {
-      if (this.#isOver || times.table !== table) {
+      if (this.#isStopped || times.table !== table) {
         steps.return(table);
         this.#isBusy = false;
         return;

@@ -8,16 +8,16 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';
-import type { CallSpan, CallTracer, Span, SpanAttributes, SpanValue } from '../../base/trace.ts';
+import type { CallSpan, CallTracer, TraceSpan, SpanAttributes, SpanAttributeValue } from '../../base/trace.ts';
 import { parseTraceparent, type TraceContext } from './traceparent.ts';
 
 /** Sampling rates are given per this many calls. */
-export const samplesInAll = 1_000_000;
+export const samplingRateDenominator = 1_000_000;
 /**
  * Maximum number of child spans of one call. A stream of many messages must not collect them
  * without limit.
  */
-const partsMax = 128;
+const childSpansMax = 128;
 const eventsMax = 128;
 /** Longest text in an attribute, in UTF-16 units: a key may be a megabyte long. */
 const textMax = 256;
@@ -38,7 +38,7 @@ export interface FinishedSpan {
   readonly kind: number;
   readonly startMs: number;
   readonly endMs: number;
-  readonly attributes: readonly (readonly [string, SpanValue])[];
+  readonly attributes: readonly (readonly [string, SpanAttributeValue])[];
   readonly events: readonly { readonly name: string; readonly atMs: number }[];
   /** Whether the call failed because of the server, not its caller. */
   readonly failed: boolean;
@@ -59,7 +59,7 @@ export class Tracer implements CallTracer {
 
   constructor(options: TracerOptions) {
     this.#options = options;
-    this.#below = (options.samplesPerMillion / samplesInAll) * 2 ** 31;
+    this.#below = (options.samplesPerMillion / samplingRateDenominator) * 2 ** 31;
   }
 
   call(
@@ -82,7 +82,7 @@ export class Tracer implements CallTracer {
 
   #begin(context: TraceContext, path: string, localAddress: string, nowMs: number): CallSpan {
     const { host, port } = addressParts(localAddress);
-    return new WholeCall(this.#options, context, {
+    return new RootCallSpan(this.#options, context, {
       name: path.slice(1),
       startMs: nowMs,
       attributes: [
@@ -100,10 +100,10 @@ const noParent = new Uint8Array(0);
 interface SpanInit {
   readonly name: string;
   readonly startMs: number;
-  readonly attributes: (readonly [string, SpanValue])[];
+  readonly attributes: (readonly [string, SpanAttributeValue])[];
 }
 
-class Part implements Span {
+class RecordingSpan implements TraceSpan {
   protected readonly o: TracerOptions;
   readonly #init: SpanInit;
   readonly #traceId: Uint8Array;
@@ -111,12 +111,12 @@ class Part implements Span {
   readonly #spanId: Uint8Array;
   readonly #parentId: Uint8Array;
   readonly #remoteParent: boolean;
-  readonly #whole: WholeCall | undefined;
+  readonly #whole: RootCallSpan | undefined;
   readonly #events: { readonly name: string; readonly atMs: number }[] = [];
   protected failed = false;
-  #over = false;
+  #isEnded = false;
 
-  constructor(o: TracerOptions, context: TraceContext, init: SpanInit, whole: WholeCall | undefined) {
+  constructor(o: TracerOptions, context: TraceContext, init: SpanInit, whole: RootCallSpan | undefined) {
     this.o = o;
     this.#init = init;
     this.#traceId = context.traceId;
@@ -127,28 +127,28 @@ class Part implements Span {
     this.#whole = whole;
   }
 
-  child(name: string, attributes: SpanAttributes = {}, startMs = this.o.clock.mono()): Span {
+  child(name: string, attributes: SpanAttributes = {}, startMs = this.o.clock.mono()): TraceSpan {
     return this.whole.part(
       { traceId: this.#traceId, spanId: this.#spanId, sampled: true, state: this.#traceState },
       { name, startMs, attributes: Object.entries(attributes) },
     );
   }
 
-  protected get whole(): WholeCall {
-    return this.#whole as WholeCall;
+  protected get whole(): RootCallSpan {
+    return this.#whole as RootCallSpan;
   }
 
-  attribute(name: string, value: SpanValue): void {
+  attribute(name: string, value: SpanAttributeValue): void {
     this.#init.attributes.push([name, value]);
   }
 
   event(name: string): void {
-    if (!this.#over && this.#events.length < eventsMax) this.#events.push({ name, atMs: this.o.clock.mono() });
+    if (!this.#isEnded && this.#events.length < eventsMax) this.#events.push({ name, atMs: this.o.clock.mono() });
   }
 
   end(endMs = this.o.clock.mono()): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     const { name, startMs, attributes } = this.#init;
     this.o.finished({
       scope: this.#whole === undefined ? 'call' : 'work',
@@ -169,23 +169,23 @@ class Part implements Span {
 }
 
 /** Status codes that are the server's fault, by OpenTelemetry's conventions for gRPC. */
-const serverFaults: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15]);
+const serverErrorCodes: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15]);
 
-class WholeCall extends Part implements CallSpan {
-  work: Span | undefined = undefined;
-  readonly #parts: Part[] = [];
+class RootCallSpan extends RecordingSpan implements CallSpan {
+  work: TraceSpan | undefined = undefined;
+  readonly #parts: RecordingSpan[] = [];
 
   constructor(o: TracerOptions, context: TraceContext, init: SpanInit) {
     super(o, context, init, undefined);
   }
 
-  protected override get whole(): WholeCall {
+  protected override get whole(): RootCallSpan {
     return this;
   }
 
-  part(context: TraceContext, init: SpanInit): Span {
-    if (this.#parts.length >= partsMax) return silentSpan;
-    const part = new Part(this.o, context, init, this);
+  part(context: TraceContext, init: SpanInit): TraceSpan {
+    if (this.#parts.length >= childSpansMax) return noopSpan;
+    const part = new RecordingSpan(this.o, context, init, this);
     this.#parts.push(part);
     return part;
   }
@@ -195,12 +195,12 @@ class WholeCall extends Part implements CallSpan {
     // End inner spans first.
     for (const part of this.#parts.reverse()) part.end(nowMs);
     this.attribute('rpc.response.status_code', codeNames[code] ?? String(code));
-    this.failed = serverFaults.has(code);
+    this.failed = serverErrorCodes.has(code);
     this.end(nowMs);
   }
 }
 
-const silentSpan: Span = { child: () => silentSpan, event() {}, end() {} };
+const noopSpan: TraceSpan = { child: () => noopSpan, event() {}, end() {} };
 
 /** The names of status codes as gRPC spells them. */
 const codeNames = [

@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts';
 import type { CallTracer } from '../../base/trace.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import type { TracingConfig } from '../config/config.ts';
-import { SpanExport } from './span-export.ts';
+import { OtlpSpanExporter } from './span-export.ts';
 import { Tracer } from './tracer.ts';
 
 /** How long to wait for a connection to the collector, ms; shorter than the timeout of a call. */
@@ -14,7 +14,7 @@ const messageBytesMax = 4 * 1024 * 1024;
 
 export interface Tracing {
   readonly tracer: CallTracer;
-  readonly spans: SpanExport;
+  readonly spans: OtlpSpanExporter;
   /** Sends the remaining spans, within a limited time. */
   close(): Promise<void>;
 }
@@ -38,7 +38,7 @@ export function startTracing(options: {
       receiveBytesMax: messageBytesMax,
     },
   );
-  const spans = new SpanExport({
+  const spans = new OtlpSpanExporter({
     channel,
     clock,
     log,

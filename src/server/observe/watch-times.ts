@@ -5,7 +5,7 @@ import { exponentialBuckets, Histogram } from '../../base/metrics.ts';
 
 const sendBuckets = exponentialBuckets(0.001, 2, 14);
 
-export class WatchTimes {
+export class WatchSendMetrics {
   readonly events = new Histogram(sendBuckets);
   readonly perEvent = new Histogram(sendBuckets);
   readonly control = new Histogram(sendBuckets);

@@ -16,7 +16,7 @@ import { KV, Lease } from '../../api/gen/methods.ts';
 import type { CallSpan, SpanAttributes } from '../../base/trace.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
 
-interface Work {
+interface RequestSpanSpec {
   readonly name: string;
   readonly attributes: (request: never) => SpanAttributes;
 }
@@ -29,7 +29,7 @@ const rangeAttributes = (r: RangeRequest): SpanAttributes => ({
   count_only: r.countOnly,
 });
 
-const works: ReadonlyMap<string, Work> = new Map<string, Work>([
+const requestSpanSpecs: ReadonlyMap<string, RequestSpanSpec> = new Map<string, RequestSpanSpec>([
   [
     KV.range.path,
     {
@@ -49,19 +49,19 @@ const works: ReadonlyMap<string, Work> = new Map<string, Work>([
 ]);
 
 /** Begins the span of a decoded and checked request. */
-export function beginWork(call: CallSpan, path: string, request: unknown): void {
-  const work = works.get(path);
+export function beginRequestSpan(call: CallSpan, path: string, request: unknown): void {
+  const work = requestSpanSpecs.get(path);
   call.work =
     work === undefined ? call.child(path.slice(path.lastIndexOf('/') + 1)) : call.child(work.name, work.attributes(request as never));
 }
 
 /** Begins the span of a streamed range; it lasts as long as the stream. */
-export function beginRangeStream(call: CallSpan, r: RangeRequest): void {
+export function beginRangeStreamSpan(call: CallSpan, r: RangeRequest): void {
   call.child('range_streaming', rangeAttributes(r));
 }
 
 /** Begins the span of a watcher; it lasts as long as its stream. */
-export function beginWatch(call: CallSpan, r: WatchCreateRequest): void {
+export function beginWatchSpan(call: CallSpan, r: WatchCreateRequest): void {
   call.child('watch', {
     key: text(r.key),
     range_end: text(r.rangeEnd),

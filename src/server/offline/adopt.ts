@@ -4,21 +4,21 @@
  * have the same format in both programs.
  */
 import { DiskError } from '../../base/disk.ts';
-import { DataDirBusy, type DataPaths, DataRefused } from '../bootstrap/data-dir.ts';
-import { adoptStore, setFileAside } from '../bootstrap/database-file.ts';
-import { BoltError } from '../../store/bbolt/bolt-reader.ts';
-import { OfflineError } from './errors.ts';
+import { DataDirLockedError, type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
+import { installConvertedStore, setAsideCorruptDatabase } from '../bootstrap/database-file.ts';
+import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
+import { OfflineToolError } from './errors.ts';
 import { lockWal } from './member-dir.ts';
-import { buildFromEtcd, readRaftState } from './move.ts';
-import type { Tool } from './tool.ts';
+import { buildStoreFromEtcdDb, readRaftState } from './move.ts';
+import type { OfflineToolContext } from './tool.ts';
 
-/** The caller holds the directory's lock. @throws DataDirBusy, DataRefused, DiskError */
-export async function adoptDatabase(tool: Tool, paths: DataPaths): Promise<void> {
+/** The caller holds the directory's lock. @throws DataDirLockedError, DataRefused, DiskError */
+export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
   let release: () => void;
   try {
     release = await lockWal(tool, paths);
   } catch (error) {
-    if (error instanceof OfflineError) throw new DataDirBusy(`the data directory ${paths.dataDir} is in use by an etcd`, { cause: error });
+    if (error instanceof OfflineToolError) throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by an etcd`, { cause: error });
     throw error;
   }
   try {
@@ -28,16 +28,16 @@ export async function adoptDatabase(tool: Tool, paths: DataPaths): Promise<void>
   }
 }
 
-async function adopt(tool: Tool, paths: DataPaths): Promise<void> {
+async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
   const { disk } = tool;
   const built = `${paths.snapDir}/tmp-db-adopted`;
   disk.removeTree(built);
   try {
     const raft = readRaftState(tool, paths);
-    await buildFromEtcd(tool, paths, raft, built);
+    await buildStoreFromEtcdDb(tool, paths, raft, built);
   } catch (error) {
     if (isUnreadable(error, paths.backendDir)) {
-      const aside = setFileAside(disk, paths.snapDir);
+      const aside = setAsideCorruptDatabase(disk, paths.snapDir);
       if (aside !== undefined) {
         tool.log.warn('the bbolt file that the last stop left cannot be read; going on with the store beside it', {
           path: paths.backendDir,
@@ -47,12 +47,12 @@ async function adopt(tool: Tool, paths: DataPaths): Promise<void> {
         return;
       }
     }
-    if (!(error instanceof OfflineError || error instanceof BoltError)) throw error;
+    if (!(error instanceof OfflineToolError || error instanceof BoltFormatError)) throw error;
     const store = `${paths.backendDir}.store`;
     const remedy = disk.stat(store) === undefined ? '' : `; to go on with ${store}, which the last stop left beside it, remove the file`;
-    throw new DataRefused(`${paths.backendDir} is a bbolt file that cannot be taken over: ${error.message}${remedy}`, { cause: error });
+    throw new UnusableDataError(`${paths.backendDir} is a bbolt file that cannot be taken over: ${error.message}${remedy}`, { cause: error });
   }
-  adoptStore(disk, paths.snapDir, built);
+  installConvertedStore(disk, paths.snapDir, built);
 }
 
 /**
@@ -60,5 +60,5 @@ async function adopt(tool: Tool, paths: DataPaths): Promise<void> {
  * process.
  */
 function isUnreadable(error: unknown, path: string): boolean {
-  return (error instanceof BoltError || error instanceof DiskError) && error.path === path;
+  return (error instanceof BoltFormatError || error instanceof DiskError) && error.path === path;
 }

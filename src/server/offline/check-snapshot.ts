@@ -7,11 +7,11 @@ import type { BackendBuilder } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
-import { offline, OfflineError } from './errors.ts';
-import { partsOf, verifyDigest } from './snapshot-file.ts';
-import type { Tool } from './tool.ts';
+import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
+import type { OfflineToolContext } from './tool.ts';
 
-export interface SnapshotCheck {
+export interface SnapshotCheckResult {
   /** Revision of the newest row; 0 if there are no rows. */
   readonly revision: number;
   /** Number of rows of all revisions, including tombstones. */
@@ -25,19 +25,19 @@ const nothing: Pick<BackendBuilder, 'addRow' | 'addEntry'> = { addRow: () => und
 
 /**
  * @param see  is called with all rows and entries
- * @param content  replaces the content of the snapshot, as in `RestoreOptions`
- * @throws OfflineError
+ * @param content  replaces the content of the snapshot, as in `SnapshotRestoreOptions`
+ * @throws OfflineToolError
  */
-export function checkSnapshot(
-  tool: Tool,
+export function checkSnapshotRestorable(
+  tool: OfflineToolContext,
   file: DiskFile,
   see: Pick<BackendBuilder, 'addRow' | 'addEntry'> = nothing,
   content = (snapshot: StoreContent): StoreContent => snapshot,
-): Promise<SnapshotCheck> {
-  return offline(async () => {
-    const parts = partsOf(file);
-    if (parts.digest === undefined) throw new OfflineError(`${file.path} was cut short: its digest is missing`);
-    await verifyDigest(tool, file, parts);
+): Promise<SnapshotCheckResult> {
+  return withOfflineToolErrors(async () => {
+    const parts = readSnapshotFileLayout(file);
+    if (parts.digest === undefined) throw new OfflineToolError(`${file.path} was cut short: its digest is missing`);
+    await verifySnapshotDigest(tool, file, parts);
     const builder: BackendBuilder = {
       addRow: (row) => see.addRow(row),
       addEntry: (bucket, key, value) => see.addEntry(bucket, key, value),

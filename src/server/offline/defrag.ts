@@ -4,18 +4,18 @@ import { formatDuration } from '../../base/duration.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
-import { asOffline, diskText, OfflineError } from './errors.ts';
+import { toOfflineToolError, formatDiskError, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
-import type { Tool } from './tool.ts';
-import { writeBolt } from './write-bolt.ts';
+import type { OfflineToolContext } from './tool.ts';
+import { writeStoreAsBoltFile } from './write-bolt.ts';
 
-export interface Defragmented {
+export interface OfflineDefragResult {
   readonly bytesBefore: number;
   readonly bytesAfter: number;
 }
 
-/** @throws OfflineError */
-export async function defragDataDir(tool: Tool, dataDir: string): Promise<Defragmented> {
+/** @throws OfflineToolError */
+export async function defragDataDir(tool: OfflineToolContext, dataDir: string): Promise<OfflineDefragResult> {
   try {
     const dir = await openMemberDir(tool, dataDir, '');
     try {
@@ -33,17 +33,17 @@ export async function defragDataDir(tool: Tool, dataDir: string): Promise<Defrag
       dir.release();
     }
   } catch (error) {
-    const why = asOffline(error);
-    if (!(why instanceof OfflineError)) throw error;
-    const text = error instanceof DiskError ? diskText(error) : why.message;
-    throw new OfflineError(`Failed to defragment etcd data[${dataDir}] (${text})`, {
+    const why = toOfflineToolError(error);
+    if (!(why instanceof OfflineToolError)) throw error;
+    const text = error instanceof DiskError ? formatDiskError(error) : why.message;
+    throw new OfflineToolError(`Failed to defragment etcd data[${dataDir}] (${text})`, {
       cause: error,
       ...(why.hint === undefined ? {} : { hint: why.hint }),
     });
   }
 }
 
-async function defragRevisionLog(tool: Tool, dir: string): Promise<Defragmented> {
+async function defragRevisionLog(tool: OfflineToolContext, dir: string): Promise<OfflineDefragResult> {
   const { disk, clock, storageLog: log } = tool;
   const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir });
   const bytesBefore = backend.diskBytes;
@@ -53,13 +53,13 @@ async function defragRevisionLog(tool: Tool, dir: string): Promise<Defragmented>
   return { bytesBefore, bytesAfter };
 }
 
-async function defragBolt(tool: Tool, path: string): Promise<Defragmented> {
+async function defragBolt(tool: OfflineToolContext, path: string): Promise<OfflineDefragResult> {
   const file = tool.disk.open(path, { write: false });
   try {
     const store = new BoltStore(new BoltReader(file));
     const unknown = store.unknownBuckets;
-    if (unknown.length > 0) throw new OfflineError(`buckets that no etcd has: ${unknown.join(', ')}`);
-    return { bytesBefore: file.size(), bytesAfter: await writeBolt(tool, store, path) };
+    if (unknown.length > 0) throw new OfflineToolError(`buckets that no etcd has: ${unknown.join(', ')}`);
+    return { bytesBefore: file.size(), bytesAfter: await writeStoreAsBoltFile(tool, store, path) };
   } finally {
     file.close();
   }

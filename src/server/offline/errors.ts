@@ -1,10 +1,10 @@
 /** Errors of the offline tools, with etcdutl's messages and exit codes. */
 import { errnoText } from '../../base/errno-text.ts';
 import { DiskError } from '../../base/disk.ts';
-import { CorruptError } from '../../store/backend.ts';
-import { BoltError } from '../../store/bbolt/bolt-reader.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
+import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 
-export class OfflineError extends Error {
+export class OfflineToolError extends Error {
   readonly code = 'offline';
   readonly exitCode: number;
   /** An additional line for the user: what was found and what to try. */
@@ -18,13 +18,13 @@ export class OfflineError extends Error {
 }
 
 /** etcdutl's exit code for wrong arguments. */
-export const badArgsExit = 128;
+export const badArgsExitCode = 128;
 
 /**
  * Formats a disk error as `open NAME: no such file or directory`. `op` is Go's name of the
  * operation, if it differs from the failed one.
  */
-export function diskText(error: DiskError, op = error.op, path = error.path): string {
+export function formatDiskError(error: DiskError, op = error.op, path = error.path): string {
   return `${op} ${path}: ${errnoText(error.code) ?? error.code}`;
 }
 
@@ -33,27 +33,27 @@ const salvageHint = 'save all that is sound with --skip-corrupt (tsetcd util mig
 /**
  * Turns a disk error or a damaged file into the tool's final error; returns other errors unchanged.
  */
-export function asOffline(error: unknown): unknown {
-  if (error instanceof DiskError) return new OfflineError(diskText(error), { cause: error });
-  if (error instanceof BoltError) {
+export function toOfflineToolError(error: unknown): unknown {
+  if (error instanceof DiskError) return new OfflineToolError(formatDiskError(error), { cause: error });
+  if (error instanceof BoltFormatError) {
     if (error.page === undefined && error.message.endsWith('not a bbolt file'))
-      return new OfflineError('invalid database', { cause: error, hint: `${error.path} is not a database of etcd` });
-    return new OfflineError(`invalid database: ${error.message}`, {
+      return new OfflineToolError('invalid database', { cause: error, hint: `${error.path} is not a database of etcd` });
+    return new OfflineToolError(`invalid database: ${error.message}`, {
       cause: error,
       hint: `${error.path} is damaged: use another copy of it, or ${salvageHint}`,
     });
   }
   // The message includes the remedy, since the user may have no other copy.
-  if (error instanceof CorruptError)
-    return new OfflineError(`invalid database: ${error.message}; use another copy, or ${salvageHint}`, { cause: error });
+  if (error instanceof StoreCorruptError)
+    return new OfflineToolError(`invalid database: ${error.message}; use another copy, or ${salvageHint}`, { cause: error });
   return error;
 }
 
-/** Runs a tool. Errors with causes outside the program are thrown as `OfflineError`. */
-export async function offline<T>(run: () => Promise<T> | T): Promise<T> {
+/** Runs a tool. Errors with causes outside the program are thrown as `OfflineToolError`. */
+export async function withOfflineToolErrors<T>(run: () => Promise<T> | T): Promise<T> {
   try {
     return await run();
   } catch (error) {
-    throw asOffline(error);
+    throw toOfflineToolError(error);
   }
 }

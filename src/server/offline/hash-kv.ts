@@ -3,13 +3,13 @@
  * running member.
  */
 import { utf8Text } from '../../base/bytes.ts';
-import { isVisible, newestAt } from './newest.ts';
+import { isNewestRowAt, indexNewestRowsAt } from './newest.ts';
 import { KvHasher } from '../mvcc/hash.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
-import { offline, OfflineError } from './errors.ts';
-import { openStore, type OpenStore } from './store.ts';
-import { turn, type Tool } from './tool.ts';
+import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { openReadOnlyStore, type ReadOnlyStore } from './store.ts';
+import { yieldToEventLoop, type OfflineToolContext } from './tool.ts';
 
 /** Rows handled between two turns of the event loop. */
 const rowsPerTurn = 10_000;
@@ -17,11 +17,11 @@ const rowsPerTurn = 10_000;
 /**
  * @param path  a snapshot file, a database file or a data directory; it is not changed
  * @param rev   0 for the newest revision
- * @throws OfflineError
+ * @throws OfflineToolError
  */
-export function hashKv(tool: Tool, path: string, rev: number): Promise<HashResult> {
-  return offline(async () => {
-    const store = await openStore(tool, path);
+export function computeOfflineHashKv(tool: OfflineToolContext, path: string, rev: number): Promise<HashResult> {
+  return withOfflineToolErrors(async () => {
+    const store = await openReadOnlyStore(tool, path);
     try {
       return await hashStore(tool, store, rev);
     } finally {
@@ -30,28 +30,28 @@ export function hashKv(tool: Tool, path: string, rev: number): Promise<HashResul
   });
 }
 
-async function hashStore(tool: Tool, store: OpenStore, asked: number): Promise<HashResult> {
-  const compactRev = compactedRevision(store);
+async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, asked: number): Promise<HashResult> {
+  const compactRev = readCompactedRevision(store);
   // What is visible at the compacted revision stays, even when an interrupted compaction continues.
-  const first = await newestAt(tool, store, [asked === 0 ? Infinity : asked, compactRev]);
+  const first = await indexNewestRowsAt(tool, store, [asked === 0 ? Infinity : asked, compactRev]);
   const current = Math.max(1, first.lastMain);
-  if (asked > current) throw new OfflineError('mvcc: required revision is a future revision');
-  if (asked > 0 && asked < compactRev) throw new OfflineError('mvcc: required revision has been compacted');
+  if (asked > current) throw new OfflineToolError('mvcc: required revision is a future revision');
+  if (asked > 0 && asked < compactRev) throw new OfflineToolError('mvcc: required revision has been compacted');
   const rev = asked === 0 ? current : asked;
   const hasher = new KvHasher({ rev, compactRev });
   const rows = store.rows();
   let count = 0;
   for (let row = rows.next(); row !== undefined && row.main <= rev; row = rows.next()) {
-    const kept = isVisible(first, 0, row);
-    if (kept || !hasher.lax || row.main > compactRev || isVisible(first, 1, row)) hasher.add(row, kept);
-    if (++count % rowsPerTurn === 0) await turn(tool);
+    const kept = isNewestRowAt(first, 0, row);
+    if (kept || !hasher.lax || row.main > compactRev || isNewestRowAt(first, 1, row)) hasher.add(row, kept);
+    if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool);
   }
   rows.close();
   return hasher.result();
 }
 
 /** −1 before any compaction. An unfinished compaction counts, since it will be completed. */
-export function compactedRevision(store: Pick<OpenStore, 'entries'>): number {
+export function readCompactedRevision(store: Pick<ReadOnlyStore, 'entries'>): number {
   let compacted = -1;
   for (const [key, value] of store.entries('meta')) {
     const name = utf8Text(key);

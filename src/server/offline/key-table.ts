@@ -8,7 +8,7 @@ import { crc32c } from '../../base/crc32c.ts';
 const chunkBytes = 4 * 1024 * 1024;
 const slotsInitial = 1 << 12;
 
-export class KeyTable {
+export class KeyInternTable {
   #count = 0;
   readonly #chunks: Buffer[] = [];
   #used = 0;
@@ -72,7 +72,7 @@ export class KeyTable {
 }
 
 /** Stores one number for each key; grows with the number of keys. */
-export class KeyNumbers {
+export class PerKeyNumberArray {
   #values = new Float64Array(slotsInitial);
 
   get(n: number): number {

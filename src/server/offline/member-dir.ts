@@ -2,14 +2,14 @@
  * Opens the data directory of a stopped member: finds its store, and locks the directory while a
  * tool uses it.
  */
-import { dataPaths, type DataPaths, incompleteness } from '../bootstrap/data-dir.ts';
-import { listSegments } from '../wal/replay.ts';
-import { OfflineError } from './errors.ts';
-import { takeLock, unlessReadOnly } from './store.ts';
-import type { Tool } from './tool.ts';
+import { resolveDataDirPaths, type DataDirPaths, detectIncompleteDataDir } from '../bootstrap/data-dir.ts';
+import { listWalSegments } from '../wal/replay.ts';
+import { OfflineToolError } from './errors.ts';
+import { acquireDataDirLock, lockUnlessReadOnly } from './store.ts';
+import type { OfflineToolContext } from './tool.ts';
 
-export interface MemberDir {
-  readonly paths: DataPaths;
+export interface LockedMemberDir {
+  readonly paths: DataDirPaths;
   /** etcd's store is a bbolt file, tsetcd's a directory. */
   readonly kind: 'etcd' | 'tsetcd';
   release(): void;
@@ -21,55 +21,55 @@ const lockRetryMs = 50;
 /**
  * @param walDir  empty when the log is inside the data directory
  * @param options  `reads`: nothing will be changed, so the file system may be read-only
- * @throws OfflineError, DiskError
+ * @throws OfflineToolError, DiskError
  */
 export async function openMemberDir(
-  tool: Tool,
+  tool: OfflineToolContext,
   dataDir: string,
   walDir: string,
   options: { readonly reads?: boolean } = {},
-): Promise<MemberDir> {
+): Promise<LockedMemberDir> {
   const { disk } = tool;
-  const paths = dataPaths({ dataDir, walDir });
+  const paths = resolveDataDirPaths({ dataDir, walDir });
   const stat = disk.stat(paths.backendDir);
   if (stat === undefined)
-    throw new OfflineError(`stat ${paths.backendDir}: no such file or directory`, { hint: whereDataIs(tool, paths.dataDir) });
-  const incomplete = incompleteness(disk, paths);
-  if (incomplete === 'being written') throw new OfflineError(`a restore or a conversion into ${paths.dataDir} is running`);
+    throw new OfflineToolError(`stat ${paths.backendDir}: no such file or directory`, { hint: dataDirHint(tool, paths.dataDir) });
+  const incomplete = detectIncompleteDataDir(disk, paths);
+  if (incomplete === 'being written') throw new OfflineToolError(`a restore or a conversion into ${paths.dataDir} is running`);
   if (incomplete === 'left')
-    throw new OfflineError(`${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end`);
+    throw new OfflineToolError(`${paths.dataDir} is incomplete: a restore or a conversion into it did not come to its end`);
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
-  const release = options.reads === true ? await unlessReadOnly(tool, paths.dataDir, take) : await take();
+  const release = options.reads === true ? await lockUnlessReadOnly(tool, paths.dataDir, take) : await take();
   return { paths, kind: stat.isDirectory ? 'tsetcd' : 'etcd', release: release ?? (() => undefined) };
 }
 
 /** A hint for a path that is no data directory: it often lies inside one. */
-function whereDataIs({ disk }: Tool, given: string): string {
+function dataDirHint({ disk }: OfflineToolContext, given: string): string {
   const [inside, outer = '.'] = /^(?:(.+)\/)?member(?:\/snap(?:\/db)?|\/wal)?$/.exec(given) ?? [];
-  return inside !== undefined && disk.stat(dataPaths({ dataDir: outer, walDir: '' }).backendDir) !== undefined
+  return inside !== undefined && disk.stat(resolveDataDirPaths({ dataDir: outer, walDir: '' }).backendDir) !== undefined
     ? `give the data directory itself: ${outer}`
     : "give the member's --data-dir, which contains the folder `member`";
 }
 
-async function lockMember(tool: Tool, paths: DataPaths): Promise<() => void> {
-  const lock = await takeLock(tool, `${paths.memberDir}/lock`, paths.backendDir);
+async function lockMember(tool: OfflineToolContext, paths: DataDirPaths): Promise<() => void> {
+  const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.backendDir);
   return () => lock.release();
 }
 
 /**
  * Takes the kernel's locks that a running etcd has on its log segments.
- * @throws OfflineError when they stay taken
+ * @throws OfflineToolError when they stay taken
  */
-export async function lockWal(tool: Tool, paths: DataPaths): Promise<() => void> {
+export async function lockWal(tool: OfflineToolContext, paths: DataDirPaths): Promise<() => void> {
   const { clock, disk, lockTimeoutMs } = tool;
-  const last = disk.stat(paths.walDir) === undefined ? undefined : listSegments(disk, paths.walDir).pop();
+  const last = disk.stat(paths.walDir) === undefined ? undefined : listWalSegments(disk, paths.walDir).pop();
   if (last === undefined) return () => undefined;
   const file = disk.open(`${paths.walDir}/${last.name}`, { write: true });
   const start = clock.mono();
   while (!file.lock()) {
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs) {
       file.close();
-      throw new OfflineError(`failed to lock ${paths.backendDir}: timeout`, { hint: 'an etcd uses this data directory: stop it first' });
+      throw new OfflineToolError(`failed to lock ${paths.backendDir}: timeout`, { hint: 'an etcd uses this data directory: stop it first' });
     }
     await new Promise<void>((resolve) => clock.after(lockRetryMs, resolve));
   }

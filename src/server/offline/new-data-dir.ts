@@ -4,28 +4,28 @@
  * complete.
  */
 import type { Disk } from '../../base/disk.ts';
-import { makeDirs } from '../../store/files.ts';
-import { type DataPaths, dataPaths, incompleteMark, incompleteness } from '../bootstrap/data-dir.ts';
-import { OfflineError } from './errors.ts';
+import { makeDirsDurably } from '../../store/files.ts';
+import { type DataDirPaths, resolveDataDirPaths, incompleteMarkerFile, detectIncompleteDataDir } from '../bootstrap/data-dir.ts';
+import { OfflineToolError } from './errors.ts';
 
 const dirMode = 0o700;
 
-/** @throws OfflineError with etcdutl's message when the directory is not empty */
+/** @throws OfflineToolError with etcdutl's message when the directory is not empty */
 export function checkNewDataDir(disk: Disk, dataDir: string, walDir: string): void {
   const existing = disk.stat(dataDir);
   if (existing !== undefined && (!existing.isDirectory || disk.list(dataDir).length > 0))
-    throw notEmpty(dataDir, existing.isDirectory ? wayOut(disk, dataDir, walDir) : 'it is a file');
-  if (walDir !== '' && disk.stat(walDir) !== undefined) throw new OfflineError(`wal-dir ${JSON.stringify(walDir)} exists`);
+    throw notEmpty(dataDir, existing.isDirectory ? recoveryHint(disk, dataDir, walDir) : 'it is a file');
+  if (walDir !== '' && disk.stat(walDir) !== undefined) throw new OfflineToolError(`wal-dir ${JSON.stringify(walDir)} exists`);
 }
 
-const notEmpty = (dataDir: string, hint: string): OfflineError =>
-  new OfflineError(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`, { hint });
+const notEmpty = (dataDir: string, hint: string): OfflineToolError =>
+  new OfflineToolError(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`, { hint });
 
 const beingWritten = 'another restore or conversion is writing into it: wait until that has ended';
 
-function wayOut(disk: Disk, dataDir: string, walDir: string): string {
-  const { memberDir } = dataPaths({ dataDir, walDir });
-  const incomplete = incompleteness(disk, { memberDir });
+function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
+  const { memberDir } = resolveDataDirPaths({ dataDir, walDir });
+  const incomplete = detectIncompleteDataDir(disk, { memberDir });
   if (incomplete === 'being written') return beingWritten;
   if (incomplete === 'left') return 'an earlier restore or conversion into it did not come to its end: remove it, and do this again';
   return disk.stat(memberDir) === undefined
@@ -33,8 +33,8 @@ function wayOut(disk: Disk, dataDir: string, walDir: string): string {
     : 'it has the data of a member: move that away, and keep it until all is well';
 }
 
-export interface NewDataDir {
-  readonly paths: DataPaths;
+export interface IncompleteDataDir {
+  readonly paths: DataDirPaths;
   /** Call this when everything is synced. */
   complete(): void;
   /** Call this at the end, also after a failure. */
@@ -43,23 +43,23 @@ export interface NewDataDir {
 
 /**
  * Creates the directory, and the file that marks it as incomplete. Call this after `checkNewDataDir`.
- * @throws OfflineError when another process has begun to use the directory since
+ * @throws OfflineToolError when another process has begun to use the directory since
  */
-export function beginDataDir(disk: Disk, dataDir: string, walDir: string): NewDataDir {
-  const paths = dataPaths({ dataDir, walDir });
-  const path = `${paths.memberDir}/${incompleteMark}`;
-  makeDirs(disk, paths.memberDir, dirMode);
+export function createIncompleteDataDir(disk: Disk, dataDir: string, walDir: string): IncompleteDataDir {
+  const paths = resolveDataDirPaths({ dataDir, walDir });
+  const path = `${paths.memberDir}/${incompleteMarkerFile}`;
+  makeDirsDurably(disk, paths.memberDir, dirMode);
   const mark = disk.open(path, { write: true, create: true });
   const refuse = (hint: string): never => {
     mark.close();
     throw notEmpty(dataDir, hint);
   };
   if (!mark.lock()) refuse(beingWritten);
-  if (disk.list(paths.memberDir).some((name) => name !== incompleteMark)) {
+  if (disk.list(paths.memberDir).some((name) => name !== incompleteMarkerFile)) {
     if (disk.stat(path) !== undefined) disk.unlink(path);
-    refuse(wayOut(disk, dataDir, walDir));
+    refuse(recoveryHint(disk, dataDir, walDir));
   }
-  makeDirs(disk, paths.snapDir, dirMode);
+  makeDirsDurably(disk, paths.snapDir, dirMode);
   disk.syncDir(paths.memberDir);
   return {
     paths,

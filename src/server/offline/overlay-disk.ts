@@ -3,16 +3,16 @@
  * the normal way, including recovery, without changing the data directory.
  */
 import type { Clock } from '../../base/clock.ts';
-import { DiskError, type Disk, type DiskFile, type DiskLock, type DiskStat, type DiskThread, type OpenOptions } from '../../base/disk.ts';
-import { FileNode, MemoryThread, openNode } from '../../base/memory-disk.ts';
+import { DiskError, type Disk, type DiskFile, type DiskLock, type DiskStat, type DiskThread, type FileOpenOptions } from '../../base/disk.ts';
+import { MemoryFileNode, MemoryDiskThread, openMemoryFile } from '../../base/memory-disk.ts';
 import { SparseBytes } from '../../base/sparse-bytes.ts';
-import { parentOf } from '../../store/files.ts';
+import { parentDirPath } from '../../store/files.ts';
 
 export class OverlayDisk implements Disk {
   readonly #base: Disk;
   readonly #clock: Pick<Clock, 'defer'>;
   /** Null for a file that was removed here. */
-  readonly #files = new Map<string, FileNode | null>();
+  readonly #files = new Map<string, MemoryFileNode | null>();
   readonly #dirs = new Set<string>();
 
   constructor(base: Disk, clock: Pick<Clock, 'defer'>) {
@@ -24,14 +24,14 @@ export class OverlayDisk implements Disk {
     this.#dirs.add(path);
   }
 
-  open(path: string, options: OpenOptions): DiskFile {
-    return openNode(path, this.#node(path), options, (created) => this.#files.set(path, created));
+  open(path: string, options: FileOpenOptions): DiskFile {
+    return openMemoryFile(path, this.#node(path), options, (created) => this.#files.set(path, created));
   }
 
   list(path: string): string[] {
     const names = new Set(this.#base.stat(path) === undefined && this.#dirs.has(path) ? [] : this.#base.list(path));
     for (const [file, node] of this.#files) {
-      if (parentOf(file) !== path) continue;
+      if (parentDirPath(file) !== path) continue;
       const name = file.slice(file.lastIndexOf('/') + 1);
       if (node === null) names.delete(name);
       else names.add(name);
@@ -78,7 +78,7 @@ export class OverlayDisk implements Disk {
   }
 
   thread(): DiskThread {
-    return new MemoryThread(this, this.#clock);
+    return new MemoryDiskThread(this, this.#clock);
   }
 
   /** Closes the real files. */
@@ -87,13 +87,13 @@ export class OverlayDisk implements Disk {
     this.#files.clear();
   }
 
-  #node(path: string): FileNode | undefined {
+  #node(path: string): MemoryFileNode | undefined {
     const known = this.#files.get(path);
     if (known !== undefined) return known ?? undefined;
     const stat = this.#base.stat(path);
     if (stat === undefined) return undefined;
     if (stat.isDirectory) throw new DiskError({ code: 'EISDIR', op: 'open', path });
-    const node = new FileNode(stat.mode, new SparseBytes(this.#base.open(path, { write: false })));
+    const node = new MemoryFileNode(stat.mode, new SparseBytes(this.#base.open(path, { write: false })));
     this.#files.set(path, node);
     return node;
   }

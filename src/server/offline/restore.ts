@@ -10,36 +10,36 @@
  */
 import { AlarmMember, AlarmType, Metadata } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
-import { DecodeError } from '../../api/proto-io.ts';
-import { utf8, utf8Text } from '../../base/bytes.ts';
+import { ProtoDecodeError } from '../../api/proto-io.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { DiskError } from '../../base/disk.ts';
 import { type ConfState, ConfChangeType, type Entry, EntryType, type HardState, type MemberId } from '../../raft/types.ts';
-import { stripped } from '../bootstrap/data-dir.ts';
-import { initialClusterProblem } from '../bootstrap/initial-cluster.ts';
-import { UrlComparison } from '../bootstrap/same-urls.ts';
-import { parseUrls, ValueError } from '../config/flag-values.ts';
+import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
+import { PeerUrlComparer } from '../bootstrap/same-urls.ts';
+import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { clusterId as makeClusterId, idText, memberId as makeMemberId } from '../membership/ids.ts';
-import { memberJson } from '../membership/member-json.ts';
-import { v2Snapshot } from '../membership/v2-snapshot.ts';
-import { type BucketName, damagedRowsKey } from '../../store/backend.ts';
+import { computeClusterId as makeClusterId, formatIdAsHex, computeMemberId as makeMemberId } from '../membership/ids.ts';
+import { formatMemberJson } from '../membership/member-json.ts';
+import { encodeV2StoreSnapshot } from '../membership/v2-snapshot.ts';
+import { type BucketName, corruptRowsMetaKey } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
-import { revisionKey } from '../../store/bbolt/revision-key.ts';
+import { encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { buildBackend } from '../../store/revlog/build-backend.ts';
 import { defaultBackendOptions } from '../../store/revlog/log-backend.ts';
-import { confStateJson, encodeMetaIndex } from '../../store/revlog/meta.ts';
+import { encodeConfStateJson, encodeMetaIndex } from '../../store/revlog/meta.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL } from '../wal/wal.ts';
-import { makeDirs } from '../../store/files.ts';
-import { badArgsExit, offline, OfflineError } from './errors.ts';
-import { beginDataDir, checkNewDataDir, type NewDataDir } from './new-data-dir.ts';
-import { partsOf, verifyDigest } from './snapshot-file.ts';
-import { openStore } from './store.ts';
-import type { Tool } from './tool.ts';
+import { makeDirsDurably } from '../../store/files.ts';
+import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
+import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
+import { openReadOnlyStore } from './store.ts';
+import type { OfflineToolContext } from './tool.ts';
 
-export interface RestoreOptions {
+export interface SnapshotRestoreOptions {
   /** The snapshot; without a check of the digest, also a database file or a store. */
   readonly path: string;
   readonly name: string;
@@ -63,7 +63,7 @@ export interface RestoreOptions {
   readonly content?: ((snapshot: StoreContent) => StoreContent) | undefined;
 }
 
-export interface Restored {
+export interface SnapshotRestoreResult {
   readonly dataDir: string;
   readonly walDir: string;
   readonly memberId: MemberId;
@@ -81,7 +81,7 @@ export interface Restored {
 }
 
 /** The options that describe the member of the new cluster. */
-export type NewMember = Omit<RestoreOptions, 'path' | 'skipHashCheck'>;
+export type RestoredMemberOptions = Omit<SnapshotRestoreOptions, 'path' | 'skipHashCheck'>;
 
 /**
  * Length of one slice of the import, ms. It may be long, since the process only shows progress
@@ -90,13 +90,13 @@ export type NewMember = Omit<RestoreOptions, 'path' | 'skipHashCheck'>;
 const importSliceMs = 50;
 
 /**
- * @throws OfflineError with etcdutl's messages and exit codes. An incomplete directory remains,
+ * @throws OfflineToolError with etcdutl's messages and exit codes. An incomplete directory remains,
  * which no server accepts.
  */
-export function restoreSnapshot(tool: Tool, options: RestoreOptions): Promise<Restored> {
-  return offline(async () => {
+export function restoreSnapshot(tool: OfflineToolContext, options: SnapshotRestoreOptions): Promise<SnapshotRestoreResult> {
+  return withOfflineToolErrors(async () => {
     const { disk, log } = tool;
-    const { founding, dataDir, walDir } = await prepared(tool, options);
+    const { founding, dataDir, walDir } = await prepareRestore(tool, options);
     const shownWalDir = walDir === '' ? `${dataDir}/member/wal` : walDir;
     log.info('restoring snapshot', {
       path: options.path,
@@ -105,22 +105,22 @@ export function restoreSnapshot(tool: Tool, options: RestoreOptions): Promise<Re
       'snap-dir': `${dataDir}/member/snap`,
     });
     const source = await openSource(tool, options.path);
-    let made: NewDataDir | undefined;
+    let made: IncompleteDataDir | undefined;
     try {
-      made = beginDataDir(disk, dataDir, walDir);
+      made = createIncompleteDataDir(disk, dataDir, walDir);
       const { paths } = made;
       // Like etcdutl, copy first and check afterwards: after a failure, a database remains, and the
       // next attempt reports it.
-      makeDirs(disk, paths.backendDir, 0o700);
+      makeDirsDurably(disk, paths.backendDir, 0o700);
       await source.verify(options.skipHashCheck);
       const built = await buildStore(tool, source, paths.backendDir, founding, options);
       await writeRaftState(tool, paths, founding);
       made.complete();
       for (const m of founding.members)
         log.info('added member', {
-          'cluster-id': idText(founding.clusterId),
+          'cluster-id': formatIdAsHex(founding.clusterId),
           'local-member-id': '0',
-          'added-peer-id': idText(m.id),
+          'added-peer-id': formatIdAsHex(m.id),
           'added-peer-peer-urls': m.peerUrls,
           'added-peer-is-learner': m.isLearner,
         });
@@ -140,26 +140,26 @@ export function restoreSnapshot(tool: Tool, options: RestoreOptions): Promise<Re
 
 /**
  * Makes those checks of `restoreSnapshot` that do not need the snapshot, before gigabytes are
- * downloaded in vain. @throws OfflineError
+ * downloaded in vain. @throws OfflineToolError
  */
-export function checkNewMember(tool: Tool, options: NewMember): Promise<void> {
-  return offline(async () => void (await prepared(tool, options)));
+export function checkRestorePreconditions(tool: OfflineToolContext, options: RestoredMemberOptions): Promise<void> {
+  return withOfflineToolErrors(async () => void (await prepareRestore(tool, options)));
 }
 
-async function prepared(
-  tool: Tool,
-  options: NewMember,
-): Promise<{ readonly founding: Founding; readonly dataDir: string; readonly walDir: string }> {
+async function prepareRestore(
+  tool: OfflineToolContext,
+  options: RestoredMemberOptions,
+): Promise<{ readonly founding: BootstrapState; readonly dataDir: string; readonly walDir: string }> {
   if (options.bumpRevision > 0 !== options.markCompacted)
-    throw new OfflineError('--mark-compacted required if --revision-bump > 0', { exitCode: badArgsExit });
-  const founding = await foundingOf(tool, options);
-  const dataDir = options.dataDir === '' ? `${options.name}.etcd` : stripped(options.dataDir);
-  const walDir = options.walDir === '' ? '' : stripped(options.walDir);
+    throw new OfflineToolError('--mark-compacted required if --revision-bump > 0', { exitCode: badArgsExitCode });
+  const founding = await resolveBootstrapState(tool, options);
+  const dataDir = options.dataDir === '' ? `${options.name}.etcd` : stripTrailingSlashes(options.dataDir);
+  const walDir = options.walDir === '' ? '' : stripTrailingSlashes(options.walDir);
   checkNewDataDir(tool.disk, dataDir, walDir);
   return { founding, dataDir, walDir };
 }
 
-interface Founding {
+interface BootstrapState {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
   /** Sorted by id. */
@@ -168,25 +168,25 @@ interface Founding {
   readonly commit: number;
 }
 
-/** Determines the members of the new cluster. @throws OfflineError */
-async function foundingOf(tool: Tool, options: NewMember): Promise<Founding> {
+/** Determines the members of the new cluster. @throws OfflineToolError */
+async function resolveBootstrapState(tool: OfflineToolContext, options: RestoredMemberOptions): Promise<BootstrapState> {
   const cluster = new Map<string, string[]>();
   let advertised: string[];
   try {
-    advertised = parseUrls(options.initialAdvertisePeerUrls);
+    advertised = parseUrlListFlag(options.initialAdvertisePeerUrls);
     for (const part of options.initialCluster.split(',')) {
       if (part === '') continue;
       const at = part.indexOf('=');
       const name = at < 0 ? part : part.slice(0, at);
-      cluster.set(name, [...(cluster.get(name) ?? []), ...parseUrls(at < 0 ? '' : part.slice(at + 1))].sort());
+      cluster.set(name, [...(cluster.get(name) ?? []), ...parseUrlListFlag(at < 0 ? '' : part.slice(at + 1))].sort());
     }
   } catch (error) {
-    if (!(error instanceof ValueError)) throw error;
-    throw new OfflineError(error.message);
+    if (!(error instanceof FlagValueError)) throw error;
+    throw new OfflineToolError(error.message);
   }
-  const urls = new UrlComparison(tool.clock, tool.resolveHost);
-  const problem = await initialClusterProblem({ name: options.name, cluster, advertised }, urls);
-  if (problem !== undefined) throw new OfflineError(problem);
+  const urls = new PeerUrlComparer(tool.clock, tool.resolveHost);
+  const problem = await findInitialClusterProblem({ name: options.name, cluster, advertised }, urls);
+  if (problem !== undefined) throw new OfflineToolError(problem);
   const members = [...cluster]
     .map(([name, peerUrls]): ClusterMember => {
       const id = makeMemberId({ peerUrls, clusterToken: options.initialClusterToken });
@@ -213,16 +213,16 @@ interface Source {
 
 const missingHash = 'snapshot missing hash but --skip-hash-check=false';
 
-/** @throws OfflineError, DiskError */
-async function openSource(tool: Tool, path: string): Promise<Source> {
+/** @throws OfflineToolError, DiskError */
+async function openSource(tool: OfflineToolContext, path: string): Promise<Source> {
   const stat = tool.disk.stat(path);
-  if (stat === undefined) throw new OfflineError(`open ${path}: no such file or directory`);
+  if (stat === undefined) throw new OfflineToolError(`open ${path}: no such file or directory`);
   if (stat.isDirectory) {
-    const store = await openStore(tool, path);
+    const store = await openReadOnlyStore(tool, path);
     return {
       bytes: store.sizeBytes,
       async verify(skip) {
-        if (!skip) throw new OfflineError(missingHash, { hint: `${path} is no saved snapshot: it has no digest` });
+        if (!skip) throw new OfflineToolError(missingHash, { hint: `${path} is no saved snapshot: it has no digest` });
       },
       open: () => store,
       close: () => store.close(),
@@ -230,16 +230,16 @@ async function openSource(tool: Tool, path: string): Promise<Source> {
   }
   const file = tool.disk.open(path, { write: false });
   try {
-    const parts = partsOf(file);
+    const parts = readSnapshotFileLayout(file);
     return {
       bytes: parts.databaseBytes,
       async verify(skip) {
         if (skip) return;
         if (parts.digest === undefined)
-          throw new OfflineError(missingHash, {
+          throw new OfflineToolError(missingHash, {
             hint: `${path} was cut short, or is a copy of a database file rather than a saved snapshot`,
           });
-        await verifyDigest(tool, file, parts);
+        await verifySnapshotDigest(tool, file, parts);
       },
       open: () => new BoltStore(new BoltReader(file, { bytes: parts.databaseBytes, onDamage: tool.salvage?.leftOut })),
       close: () => file.close(),
@@ -251,34 +251,34 @@ async function openSource(tool: Tool, path: string): Promise<Source> {
 }
 
 const replacedBuckets: readonly BucketName[] = ['members', 'members_removed'];
-const replacedMeta: readonly string[] = ['consistent_index', 'term', 'confState', damagedRowsKey];
+const replacedMeta: readonly string[] = ['consistent_index', 'term', 'confState', corruptRowsMetaKey];
 
 /** Decodes an alarm. Returns NONE for an invalid one, so that the rest can be restored. */
-function alarmIn(key: Uint8Array): AlarmType {
+function decodeAlarmType(key: Uint8Array): AlarmType {
   try {
     return AlarmMember.decode(key).alarm;
   } catch (error) {
-    if (!(error instanceof DecodeError)) throw error;
+    if (!(error instanceof ProtoDecodeError)) throw error;
     return AlarmType.NONE;
   }
 }
 
 async function buildStore(
-  tool: Tool,
+  tool: OfflineToolContext,
   source: Source,
   dir: string,
-  founding: Founding,
-  { bumpRevision: bump, content: changed }: RestoreOptions,
-): Promise<Pick<Restored, 'rows' | 'sizeBytes' | 'revision' | 'alarms'>> {
+  founding: BootstrapState,
+  { bumpRevision: bump, content: changed }: SnapshotRestoreOptions,
+): Promise<Pick<SnapshotRestoreResult, 'rows' | 'sizeBytes' | 'revision' | 'alarms'>> {
   const { disk, clock, storageLog } = tool;
   // Read the source first, so that an invalid one is found before anything is written.
   const snapshot = source.open();
   const content = changed?.(snapshot) ?? snapshot;
   // The new member begins with an intact store, so do not copy the mark and the alarm for damaged
   // rows.
-  const wasDamaged = [...content.walk('meta')].some(([key]) => utf8Text(key) === damagedRowsKey);
+  const wasDamaged = [...content.walk('meta')].some(([key]) => utf8Text(key) === corruptRowsMetaKey);
   const former = [...content.walk('members')].map(([key]) => utf8Text(key));
-  if (former.length > 1 && former.includes(idText(founding.memberId)))
+  if (former.length > 1 && former.includes(formatIdAsHex(founding.memberId)))
     tool.log.warn(
       'this member gets the id that it had in the former cluster: if another of its members ever starts with its old data, both may mix. ' +
         'To exclude that, restore with another --initial-cluster-token',
@@ -289,7 +289,7 @@ async function buildStore(
     clock,
     sliceMs: importSliceMs,
     entry: (bucket, key, value) => {
-      const alarm = bucket === 'alarm' ? alarmIn(key) : AlarmType.NONE;
+      const alarm = bucket === 'alarm' ? decodeAlarmType(key) : AlarmType.NONE;
       const replaced =
         replacedBuckets.includes(bucket) ||
         (wasDamaged && alarm === AlarmType.CORRUPT) ||
@@ -304,25 +304,25 @@ async function buildStore(
     revision += bump;
     // An empty store is at revision 1, without a row.
     if (revision > 1) builder.addRow({ main: revision, sub: 0, tombstone: false, value: new Uint8Array(0) });
-    builder.addEntry('meta', utf8('scheduledCompactRev'), revisionKey(revision, 0));
+    builder.addEntry('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(revision, 0));
     tool.log.info('bumped the revision and marked everything before it as compacted', { 'latest-revision': revision });
   }
-  for (const m of founding.members) builder.addEntry('members', utf8(idText(m.id)), utf8(memberJson(m)));
-  builder.addEntry('meta', utf8('consistent_index'), encodeMetaIndex(founding.commit));
-  builder.addEntry('meta', utf8('term'), encodeMetaIndex(1));
-  builder.addEntry('meta', utf8('confState'), confStateJson(founding.confState));
+  for (const m of founding.members) builder.addEntry('members', utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m)));
+  builder.addEntry('meta', utf8Bytes('consistent_index'), encodeMetaIndex(founding.commit));
+  builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(1));
+  builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(founding.confState));
   await builder.finish();
   return { rows, sizeBytes: builder.sizeBytes(), revision, alarms: [...alarms] };
 }
 
-async function writeRaftState(tool: Tool, paths: { readonly snapDir: string; readonly walDir: string }, founding: Founding): Promise<void> {
+async function writeRaftState(tool: OfflineToolContext, paths: { readonly snapDir: string; readonly walDir: string }, founding: BootstrapState): Promise<void> {
   const { disk, clock, storageLog: log } = tool;
   const { members, confState, commit } = founding;
   const metadata = { confState, index: commit, term: 1 };
   // The members have no names yet; each publishes its own when it starts.
   new Snapshotter({ disk, dir: paths.snapDir, log }).saveSync({
     metadata,
-    data: v2Snapshot({ members: members.map((m) => ({ ...m, name: '' })), removed: [], version: undefined }),
+    data: encodeV2StoreSnapshot({ members: members.map((m) => ({ ...m, name: '' })), removed: [], version: undefined }),
   });
 
   let failed: ((error: DiskError) => void) | undefined;
@@ -332,7 +332,7 @@ async function writeRaftState(tool: Tool, paths: { readonly snapDir: string; rea
     Metadata.encode({ NodeID: founding.memberId, ClusterID: founding.clusterId }),
   );
   const entries = members.map((m, i): Entry => {
-    const change = { id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: m.id, context: utf8(memberJson(m)) };
+    const change = { id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: m.id, context: utf8Bytes(formatMemberJson(m)) };
     return { Type: EntryType.EntryConfChange, Term: 1, Index: i + 1, Data: ConfChangeCodec.encode(change) };
   });
   const state: HardState = { term: 1, vote: members[0]?.id ?? 0n, commit };

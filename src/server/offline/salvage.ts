@@ -2,10 +2,10 @@
  * Counts and reports damaged data that a tool skips (`--skip-corrupt`). Each damage counts once,
  * however often the store is read.
  */
-import type { BucketName, CorruptError } from '../../store/backend.ts';
-import type { BoltError } from '../../store/bbolt/bolt-reader.ts';
+import type { BucketName, StoreCorruptError } from '../../store/backend.ts';
+import type { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 
-export type Damage = CorruptError | BoltError;
+export type StoreCorruption = StoreCorruptError | BoltFormatError;
 
 /**
  * Maximum number of damages that are reported individually; for further ones, only their number is
@@ -13,16 +13,16 @@ export type Damage = CorruptError | BoltError;
  */
 const shownMax = 100;
 
-export class Salvage {
+export class SkippedCorruptionReporter {
   readonly #seen = new Set<string>();
-  readonly #tell: (what: string) => void;
+  readonly #report: (what: string) => void;
 
   /**
    * @param tell  receives a line for each damage: file, offset or page, and what is known of the
    * row
    */
   constructor(tell: (what: string) => void) {
-    this.#tell = tell;
+    this.#report = tell;
   }
 
   get count(): number {
@@ -31,15 +31,15 @@ export class Salvage {
 
   /** Reports a bucket that lost entries in one of the damaged places. */
   incomplete(bucket: BucketName): void {
-    this.#tell(`entries of ${bucket}; check them`);
+    this.#report(`entries of ${bucket}; check them`);
   }
 
   /** @param row  what is known of the row */
-  readonly leftOut = (damage: Damage, row = ''): void => {
+  readonly leftOut = (damage: StoreCorruption, row = ''): void => {
     const { message } = damage;
     if (this.#seen.has(message)) return;
     this.#seen.add(message);
-    if (this.#seen.size <= shownMax) this.#tell(message + row);
-    else if (this.#seen.size === shownMax + 1) this.#tell('and more');
+    if (this.#seen.size <= shownMax) this.#report(message + row);
+    else if (this.#seen.size === shownMax + 1) this.#report('and more');
   };
 }

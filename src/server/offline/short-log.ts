@@ -7,35 +7,35 @@ import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { DiskError } from '../../base/disk.ts';
 import { type ConfState, type Entry, EntryType } from '../../raft/types.ts';
-import { isFormerRequest } from '../apply/former-request.ts';
-import type { DataPaths } from '../bootstrap/data-dir.ts';
-import { confStateOfMembers, membersIn } from '../membership/conf-state.ts';
-import { v2Snapshot } from '../membership/v2-snapshot.ts';
+import { isV2Request } from '../apply/former-request.ts';
+import type { DataDirPaths } from '../bootstrap/data-dir.ts';
+import { confStateOfMembers, readStoredMembers } from '../membership/conf-state.ts';
+import { encodeV2StoreSnapshot } from '../membership/v2-snapshot.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
-import type { Replay } from '../wal/replay.ts';
+import type { WalReplayResult } from '../wal/replay.ts';
 import { WAL } from '../wal/wal.ts';
-import type { Tool } from './tool.ts';
+import type { OfflineToolContext } from './tool.ts';
 
 /** Whether a log contains a v2 request at or below `index`. */
-export function hasFormerRequests(wal: Pick<Replay, 'entries'>, index: number): boolean {
-  return wal.entries.some((entry) => entry.Index <= index && entry.Type === EntryType.EntryNormal && isFormerRequest(entry.Data));
+export function walHasV2Requests(wal: Pick<WalReplayResult, 'entries'>, index: number): boolean {
+  return wal.entries.some((entry) => entry.Index <= index && entry.Type === EntryType.EntryNormal && isV2Request(entry.Data));
 }
 
 /** Writes the log and the snapshot of a new directory. @throws DiskError */
-export async function writeShortLog(
-  tool: Tool,
-  paths: Pick<DataPaths, 'snapDir' | 'walDir'>,
-  from: { readonly wal: Replay; readonly store: StoreContent; readonly position: { readonly index: number; readonly term: number } },
+export async function writeTruncatedWal(
+  tool: OfflineToolContext,
+  paths: Pick<DataDirPaths, 'snapDir' | 'walDir'>,
+  from: { readonly wal: WalReplayResult; readonly store: StoreContent; readonly position: { readonly index: number; readonly term: number } },
 ): Promise<void> {
   const { disk, clock, storageLog: log } = tool;
   const { wal: old, store, position } = from;
-  const members = membersIn(store);
+  const members = readStoredMembers(store);
   const confState: ConfState = confStateOfMembers(members);
   const metadata = { ...position, confState };
   const removed = store.entries('members_removed').map(([key]) => BigInt(`0x${utf8Text(key)}`));
   const version = store.entries('cluster').find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
-  const data = v2Snapshot({ members, removed, version: version === undefined ? undefined : utf8Text(version) });
+  const data = encodeV2StoreSnapshot({ members, removed, version: version === undefined ? undefined : utf8Text(version) });
   new Snapshotter({ disk, dir: paths.snapDir, log }).saveSync({ metadata, data });
 
   let failed: (error: DiskError) => void = () => undefined;

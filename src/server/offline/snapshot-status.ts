@@ -1,12 +1,12 @@
 /** `snapshot status`: the size and content of a snapshot file in numbers. */
 import { utf8Text } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { keyValueFields } from '../../store/revlog/format.ts';
+import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { hashRow } from '../mvcc/hash.ts';
-import { offline } from './errors.ts';
-import { KeyNumbers, KeyTable } from './key-table.ts';
-import { openStore } from './store.ts';
-import { turn, type Tool } from './tool.ts';
+import { withOfflineToolErrors } from './errors.ts';
+import { PerKeyNumberArray, KeyInternTable } from './key-table.ts';
+import { openReadOnlyStore } from './store.ts';
+import { yieldToEventLoop, type OfflineToolContext } from './tool.ts';
 
 export interface SnapshotStatus {
   /** CRC-32C over bucket names, keys and values. */
@@ -24,13 +24,13 @@ export interface SnapshotStatus {
 /** Rows handled between two turns of the event loop. */
 const rowsPerTurn = 10_000;
 
-/** Reads a snapshot file, a database file or a data directory. @throws OfflineError */
-export function snapshotStatus(tool: Tool, path: string): Promise<SnapshotStatus> {
-  return offline(async () => {
-    const store = await openStore(tool, path);
+/** Reads a snapshot file, a database file or a data directory. @throws OfflineToolError */
+export function readSnapshotStatus(tool: OfflineToolContext, path: string): Promise<SnapshotStatus> {
+  return withOfflineToolErrors(async () => {
+    const store = await openReadOnlyStore(tool, path);
     try {
-      const keys = new KeyTable();
-      const live = new KeyNumbers();
+      const keys = new KeyInternTable();
+      const live = new PerKeyNumberArray();
       let totalKey = 0;
       let hash = 0;
       let revision = 0;
@@ -45,15 +45,15 @@ export function snapshotStatus(tool: Tool, path: string): Promise<SnapshotStatus
         for (let row = rows.next(); row !== undefined; row = rows.next()) {
           hash = hashRow(hash, row);
           revision = row.main;
-          const n = keys.add(keyValueFields(row.value).key);
+          const n = keys.add(readKeyValueFields(row.value).key);
           const now = row.tombstone ? 0 : 1;
           totalKey += now - live.get(n);
           live.set(n, now);
-          if (++count % rowsPerTurn === 0) await turn(tool);
+          if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool);
         }
         rows.close();
       }
-      return { hash, revision, totalKey, totalSize: store.sizeBytes, version: storageVersion(store.entries('meta')) };
+      return { hash, revision, totalKey, totalSize: store.sizeBytes, version: readStorageVersion(store.entries('meta')) };
     } finally {
       store.close();
     }
@@ -61,7 +61,7 @@ export function snapshotStatus(tool: Tool, path: string): Promise<SnapshotStatus
 }
 
 /** Empty when the store has no version. */
-export function storageVersion(meta: readonly [Uint8Array, Uint8Array][]): string {
+export function readStorageVersion(meta: readonly [Uint8Array, Uint8Array][]): string {
   const entry = meta.find(([key]) => utf8Text(key) === 'storageVersion');
   return entry === undefined ? '' : utf8Text(entry[1]);
 }

@@ -2,36 +2,36 @@
  * `migrate`: converts a member's store to another minor version of etcd. Between 3.5 and 3.7, only
  * the entry with the version differs.
  */
-import { utf8, utf8Text } from '../../base/bytes.ts';
-import { minorText, serverVersion } from '../../base/version.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import { majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import type { BucketName } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
-import { badArgsExit, offline, OfflineError } from './errors.ts';
+import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
-import { storageVersion } from './snapshot-status.ts';
-import type { Tool } from './tool.ts';
-import { writeBolt } from './write-bolt.ts';
+import { readStorageVersion } from './snapshot-status.ts';
+import type { OfflineToolContext } from './tool.ts';
+import { writeStoreAsBoltFile } from './write-bolt.ts';
 
 export interface MinorVersion {
   readonly major: number;
   readonly minor: number;
 }
 
-export interface Migrated {
+export interface StorageMigrationResult {
   /** The old and the new version, such as `3.7`. */
   readonly from: string;
   readonly to: string;
 }
 
 const oldest: MinorVersion = { major: 3, minor: 5 };
-const entry = utf8('storageVersion');
+const entry = utf8Bytes('storageVersion');
 
-/** Parses `X.Y`. @throws OfflineError with etcdutl's message and exit code 128 */
+/** Parses `X.Y`. @throws OfflineToolError with etcdutl's message and exit code 128 */
 export function parseTargetVersion(text: string): MinorVersion {
   const parts = text.split('.');
-  const wrong = (message: string): OfflineError => new OfflineError(message, { exitCode: badArgsExit });
+  const wrong = (message: string): OfflineToolError => new OfflineToolError(message, { exitCode: badArgsExitCode });
   if (parts.length !== 2) throw wrong(`wrong target version format, expected "X.Y", got ${JSON.stringify(text)}`);
   const [major = 0, minor = 0] = parts.map((part) => {
     if (!/^[+-]?\d+$/.test(part))
@@ -43,9 +43,9 @@ export function parseTargetVersion(text: string): MinorVersion {
   return { major, minor };
 }
 
-/** @param force  sets the version even if no conversion is known. @throws OfflineError */
-export function migrateStorage(tool: Tool, options: { dataDir: string; target: MinorVersion; force: boolean }): Promise<Migrated> {
-  return offline(async () => {
+/** @param force  sets the version even if no conversion is known. @throws OfflineToolError */
+export function migrateStorageVersion(tool: OfflineToolContext, options: { dataDir: string; target: MinorVersion; force: boolean }): Promise<StorageMigrationResult> {
+  return withOfflineToolErrors(async () => {
     const dir = await openMemberDir(tool, options.dataDir, '');
     try {
       const path = dir.paths.backendDir;
@@ -56,25 +56,25 @@ export function migrateStorage(tool: Tool, options: { dataDir: string; target: M
   });
 }
 
-interface Wanted {
+interface MigrationTarget {
   readonly target: MinorVersion;
   readonly force: boolean;
 }
 
 /** The new value of the version entry: undefined to remove it, null to change nothing. */
 function plan(
-  tool: Tool,
+  tool: OfflineToolContext,
   meta: readonly [Uint8Array, Uint8Array][],
-  { target, force }: Wanted,
-): Migrated & { readonly entry: string | undefined | null } {
+  { target, force }: MigrationTarget,
+): StorageMigrationResult & { readonly entry: string | undefined | null } {
   const to = `${target.major}.${target.minor}`;
   const value = target.minor <= oldest.minor && target.major === oldest.major ? undefined : `${to}.0`;
-  const stored = storageVersion(meta);
+  const stored = readStorageVersion(meta);
   const hasTerm = meta.some(([key]) => utf8Text(key) === 'term');
-  const problem = stored === '' && !hasTerm ? 'missing term information' : problemOf(stored === '' ? '3.5.0' : stored, target);
-  const from = stored === '' ? '3.5' : minorText(stored);
+  const problem = stored === '' && !hasTerm ? 'missing term information' : checkMigration(stored === '' ? '3.5.0' : stored, target);
+  const from = stored === '' ? '3.5' : majorMinorVersion(stored);
   if (problem !== undefined) {
-    if (!force) throw new OfflineError(problem);
+    if (!force) throw new OfflineToolError(problem);
     tool.log.info('normal migrate failed, trying with force', { error: problem });
     tool.log.warn('forcefully set storage version', { 'storage-version': to });
   } else if (from === to) {
@@ -84,26 +84,26 @@ function plan(
   return { from, to, entry: value };
 }
 
-function problemOf(from: string, target: MinorVersion): string | undefined {
+function checkMigration(from: string, target: MinorVersion): string | undefined {
   if (Number(from.split('.')[0]) !== target.major) return 'cannot create migration plan: changing major storage version is not supported';
-  const newest = Number(serverVersion.split('.')[1]);
+  const newest = Number(etcdServerVersion.split('.')[1]);
   return target.minor > newest ? `cannot create migration plan: version "${target.major}.${target.minor}.0" is not supported` : undefined;
 }
 
-async function migrateRevisionLog(tool: Tool, dir: string, wanted: Wanted): Promise<Migrated> {
+async function migrateRevisionLog(tool: OfflineToolContext, dir: string, wanted: MigrationTarget): Promise<StorageMigrationResult> {
   const { disk, clock, storageLog: log } = tool;
   const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir });
   try {
     const { from, to, entry: value } = plan(tool, backend.entries('meta'), wanted);
     if (value === undefined) backend.delete('meta', entry);
-    else if (value !== null) backend.put('meta', entry, utf8(value));
+    else if (value !== null) backend.put('meta', entry, utf8Bytes(value));
     return { from, to };
   } finally {
     await backend.close();
   }
 }
 
-async function migrateBolt(tool: Tool, path: string, wanted: Wanted): Promise<Migrated> {
+async function migrateBolt(tool: OfflineToolContext, path: string, wanted: MigrationTarget): Promise<StorageMigrationResult> {
   const file = tool.disk.open(path, { write: false });
   try {
     const store = new BoltStore(new BoltReader(file));
@@ -113,10 +113,10 @@ async function migrateBolt(tool: Tool, path: string, wanted: Wanted): Promise<Mi
       const list = store.entries(bucket);
       if (bucket !== 'meta') return list;
       const others = list.filter(([key]) => utf8Text(key) !== 'storageVersion');
-      if (value !== undefined) others.push([entry, utf8(value)]);
+      if (value !== undefined) others.push([entry, utf8Bytes(value)]);
       return others.sort((a, b) => Buffer.compare(a[0], b[0]));
     };
-    await writeBolt(tool, { rows: () => store.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => store.rows(), entries }, path);
     return { from, to };
   } finally {
     file.close();

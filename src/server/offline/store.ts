@@ -1,17 +1,17 @@
 /** Opens a store for reading only: a bbolt file, or the revision log of a data directory. */
 import { DiskError, type DiskLock } from '../../base/disk.ts';
-import { bucketNames, type BucketName, CorruptError } from '../../store/backend.ts';
+import { bucketNames, type BucketName, StoreCorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
-import { coverRows, openCovered } from './cover-damage.ts';
-import { OfflineError } from './errors.ts';
+import { maskCorruptRows, openStoreMaskingCorruption } from './cover-damage.ts';
+import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
-import { refuseBackup } from './snapshot-file.ts';
-import type { Tool } from './tool.ts';
+import { refuseNonSnapshotBackup } from './snapshot-file.ts';
+import type { OfflineToolContext } from './tool.ts';
 
-export interface OpenStore extends StoreContent {
+export interface ReadOnlyStore extends StoreContent {
   readonly path: string;
   readonly kind: 'bbolt' | 'revision log';
   /** The size that etcd would report: that of a bbolt file with this content. */
@@ -31,12 +31,12 @@ const lockRetryMs = 50;
  * @param path  a bbolt file, with or without digest; a revision log (`member/snap/db`); or a data
  * directory of either program
  * @param options  `locked`: the caller already has the member's lock
- * @throws OfflineError, BoltError, CorruptError, DiskError
+ * @throws OfflineToolError, BoltError, CorruptError, DiskError
  */
-export async function openStore(tool: Tool, path: string, options: { readonly locked?: boolean } = {}): Promise<OpenStore> {
+export async function openReadOnlyStore(tool: OfflineToolContext, path: string, options: { readonly locked?: boolean } = {}): Promise<ReadOnlyStore> {
   const { disk } = tool;
   const stat = disk.stat(path);
-  if (stat === undefined) throw new OfflineError(`stat ${path}: no such file or directory`);
+  if (stat === undefined) throw new OfflineToolError(`stat ${path}: no such file or directory`);
   const clean = path.length > 1 ? path.replace(/\/+$/, '') : path;
   if (!stat.isDirectory) return openBolt(tool, path);
   const inside = disk.stat(`${clean}/member/snap/db`);
@@ -47,10 +47,10 @@ export async function openStore(tool: Tool, path: string, options: { readonly lo
   return openRevisionLog(tool, clean, options.locked === true);
 }
 
-function openBolt(tool: Tool, path: string): OpenStore {
+function openBolt(tool: OfflineToolContext, path: string): ReadOnlyStore {
   const file = tool.disk.open(path, { write: false });
   try {
-    refuseBackup(file);
+    refuseNonSnapshotBackup(file);
     const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
     return {
       path,
@@ -69,9 +69,9 @@ function openBolt(tool: Tool, path: string): OpenStore {
   }
 }
 
-async function openRevisionLog(tool: Tool, dir: string, locked: boolean): Promise<OpenStore> {
+async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: boolean): Promise<ReadOnlyStore> {
   const looksRight = tool.disk.list(dir).some((name) => parseSegmentName(name) !== undefined);
-  if (!looksRight) throw new OfflineError('invalid database', { hint: `${dir} is not a data directory` });
+  if (!looksRight) throw new OfflineToolError('invalid database', { hint: `${dir} is not a data directory` });
   const lock = locked ? undefined : await lockMember(tool, dir);
   const overlay = new OverlayDisk(tool.disk, tool.clock);
   try {
@@ -83,9 +83,9 @@ async function openRevisionLog(tool: Tool, dir: string, locked: boolean): Promis
       dir,
       opensDamaged: tool.salvage !== undefined,
     };
-    const backend = openCovered(overlay, dir, () => openBackend(options), tool.salvage);
+    const backend = openStoreMaskingCorruption(overlay, dir, () => openBackend(options), tool.salvage);
     reportTornTail(tool, backend);
-    if (tool.salvage !== undefined) coverRows(overlay, backend, tool.salvage);
+    if (tool.salvage !== undefined) maskCorruptRows(overlay, backend, tool.salvage);
     const view = backend.view();
     return {
       path: dir,
@@ -111,30 +111,30 @@ async function openRevisionLog(tool: Tool, dir: string, locked: boolean): Promis
 }
 
 /** A member gets these writes from its WAL again; a tool that reads only the store does not. */
-function reportTornTail({ salvage, storageLog }: Tool, { tornAtOpen, lastMain }: LogBackend): void {
+function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpen, lastMain }: LogBackend): void {
   if (tornAtOpen === undefined) return;
   const { path, offset, bytes } = tornAtOpen;
   const what = `the last ${bytes} bytes are an unfinished or corrupt commit; the store ends at revision ${lastMain}, without later writes`;
-  if (salvage !== undefined) salvage.leftOut(new CorruptError({ path, offset, what }));
+  if (salvage !== undefined) salvage.leftOut(new StoreCorruptError({ path, offset, what }));
   else
     storageLog.warn('the last commit of the store is unfinished or corrupt, and was dropped', { path, offset, bytes, revision: lastMain });
 }
 
 /**
  * Locks the member that the store belongs to. Undefined when the directory belongs to no member.
- * @throws OfflineError when the lock stays taken
+ * @throws OfflineToolError when the lock stays taken
  */
-async function lockMember(tool: Tool, dir: string): Promise<DiskLock | undefined> {
+async function lockMember(tool: OfflineToolContext, dir: string): Promise<DiskLock | undefined> {
   const m = /^(.*)\/snap\/db$/.exec(dir);
   if (m === null || tool.disk.stat(`${m[1] as string}/lock`) === undefined) return undefined;
-  return unlessReadOnly(tool, dir, () => takeLock(tool, `${m[1] as string}/lock`, dir));
+  return lockUnlessReadOnly(tool, dir, () => acquireDataDirLock(tool, `${m[1] as string}/lock`, dir));
 }
 
 /**
  * For tools that only read: if the directory cannot be locked because it is read-only or belongs to
  * another user, continues without a lock.
  */
-export async function unlessReadOnly<T>(tool: Tool, dir: string, lock: () => Promise<T>): Promise<T | undefined> {
+export async function lockUnlessReadOnly<T>(tool: OfflineToolContext, dir: string, lock: () => Promise<T>): Promise<T | undefined> {
   try {
     return await lock();
   } catch (error) {
@@ -147,15 +147,15 @@ export async function unlessReadOnly<T>(tool: Tool, dir: string, lock: () => Pro
   }
 }
 
-/** Waits for a lock until the tool's timeout. @throws OfflineError */
-export async function takeLock(tool: Tool, path: string, dir: string): Promise<DiskLock> {
+/** Waits for a lock until the tool's timeout. @throws OfflineToolError */
+export async function acquireDataDirLock(tool: OfflineToolContext, path: string, dir: string): Promise<DiskLock> {
   const { clock, disk, lockTimeoutMs } = tool;
   const start = clock.mono();
   for (;;) {
     const lock = disk.lock(path);
     if (lock !== undefined) return lock;
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs)
-      throw new OfflineError(`failed to lock ${dir}: timeout`, { hint: 'another process uses this data directory: stop the member first' });
+      throw new OfflineToolError(`failed to lock ${dir}: timeout`, { hint: 'another process uses this data directory: stop the member first' });
     await new Promise<void>((resolve) => clock.after(lockRetryMs, resolve));
   }
 }

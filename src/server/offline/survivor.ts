@@ -12,28 +12,28 @@ import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { DiskError } from '../../base/disk.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
-import { type DataPaths, stripped } from '../bootstrap/data-dir.ts';
-import { forgetOthersRan, outdatedCopyText } from '../bootstrap/forced.ts';
-import { leftUnwritten } from '../bootstrap/left-unwritten.ts';
-import { soleMember } from '../bootstrap/sole-member.ts';
-import { noteSoleByChoice } from '../bootstrap/sole-note.ts';
+import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { removeForceRefusedMarker, outdatedDataCopyMessage } from '../bootstrap/forced.ts';
+import { findRejoinableMembers } from '../bootstrap/left-unwritten.ts';
+import { planForceNewCluster } from '../bootstrap/sole-member.ts';
+import { writeForcedSingleMarker } from '../bootstrap/sole-note.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { noteForcedOut } from '../membership/forced-out.ts';
-import { membersIn } from '../membership/conf-state.ts';
+import { recordForceRemovedMembers } from '../membership/forced-out.ts';
+import { readStoredMembers } from '../membership/conf-state.ts';
 import type { BackendView } from '../../store/backend.ts';
 import { decodeMetaIndex } from '../../store/revlog/meta.ts';
-import { openRecovered } from '../snap/recover.ts';
+import { openWalAtNewestSnapshot } from '../snap/recover.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
-import { acceptLostEntries, lostEntriesText } from '../wal/lost-entries.ts';
-import { diskText, offline, OfflineError } from './errors.ts';
-import { copyBeforeRescue, copyInUse, keepCopy, logCopyOf, termAt } from './kept-copy.ts';
+import { clearLostEntriesMarker, readLostEntriesReason } from '../wal/lost-entries.ts';
+import { formatDiskError, withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { findPreRescueCopy, findRescueCopyInUse, ensureRescueCopy, rescueCopyWalPath, raftTermAtIndex } from './kept-copy.ts';
 import { openMemberDir } from './member-dir.ts';
-import { type RaftState, readRaftState } from './move.ts';
-import { openStore } from './store.ts';
-import type { Tool } from './tool.ts';
+import { type PersistedRaftState, readRaftState } from './move.ts';
+import { openReadOnlyStore } from './store.ts';
+import type { OfflineToolContext } from './tool.ts';
 
-export interface Survivor {
+export interface SurvivingMember {
   readonly dataDir: string;
   readonly memberId: MemberId;
   readonly clusterId: bigint;
@@ -63,42 +63,42 @@ export interface Survivor {
  * Reads the data directory of a stopped member without changing it. After a rescue, and until something
  * is written, returns the state before the rescue, so that a repeated rescue gives the same result.
  *
- * @throws OfflineError
+ * @throws OfflineToolError
  */
-export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promise<Survivor> {
-  return offline(async () => {
+export function readSurvivingMember(tool: OfflineToolContext, dataDir: string, walDir: string): Promise<SurvivingMember> {
+  return withOfflineToolErrors(async () => {
     const { paths, release } = await openMemberDir(tool, dataDir, walDir, { reads: true });
     try {
       const own = readRaftState(tool, paths);
-      const before = copyBeforeRescue(tool, paths, walDir !== '', own);
-      const used = copyInUse(tool, paths, walDir !== '', own);
+      const before = findPreRescueCopy(tool, paths, walDir !== '', own);
+      const used = findRescueCopyInUse(tool, paths, walDir !== '', own);
       if (used !== undefined)
-        throw new OfflineError(
+        throw new OfflineToolError(
           `nothing was done: ${paths.dataDir} was rescued before, and nothing was written there since, but the member has run with the copy ${used}. ` +
-            `That has entries which ${paths.dataDir} lacks: give it instead${walDir === '' ? '' : `, with --wal-dir ${logCopyOf(used)}`}. ` +
-            outdatedCopyText(paths.dataDir),
+            `That has entries which ${paths.dataDir} lacks: give it instead${walDir === '' ? '' : `, with --wal-dir ${rescueCopyWalPath(used)}`}. ` +
+            outdatedDataCopyMessage(paths.dataDir),
         );
       const raft = before?.raft ?? own;
       const { wal, snapshotIndex, snapshotTerm } = raft;
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(wal.metadata);
-      const store = await openStore(tool, paths.dataDir, { locked: true });
+      const store = await openReadOnlyStore(tool, paths.dataDir, { locked: true });
       try {
-        const members = membersIn(store);
+        const members = readStoredMembers(store);
         checkLog(store, own, { paths, logIsElsewhere: walDir !== '' });
         // Its store forgets the others at the first start, but they may be back.
-        const left = leftUnwritten(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
+        const left = findRejoinableMembers(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
           dataDir: paths.dataDir,
           memberId,
           clusterId,
           members: [...members, ...left],
-          removed: removedIn(store, wal.entries),
+          removed: readRemovedIds(store, wal.entries),
           rescuedFrom: before?.copy,
-          lost: lostEntriesText(tool.disk, paths.walDir),
-          lastTerm: termAt(raft, wal.lastIndex) ?? snapshotTerm,
+          lost: readLostEntriesReason(tool.disk, paths.walDir),
+          lastTerm: raftTermAtIndex(raft, wal.lastIndex) ?? snapshotTerm,
           lastIndex: wal.lastIndex,
           commit: Math.max(wal.hardState.commit, snapshotIndex),
-          termAt: (index) => termAt(raft, index),
+          termAt: (index) => raftTermAtIndex(raft, index),
         };
       } finally {
         store.close();
@@ -109,22 +109,22 @@ export function readSurvivor(tool: Tool, dataDir: string, walDir: string): Promi
   });
 }
 
-/** @throws OfflineError if the member could not start with this log and this store */
+/** @throws OfflineToolError if the member could not start with this log and this store */
 function checkLog(
   store: Pick<BackendView, 'entries'>,
-  raft: RaftState,
-  { paths, logIsElsewhere }: { readonly paths: DataPaths; readonly logIsElsewhere: boolean },
+  raft: PersistedRaftState,
+  { paths, logIsElsewhere }: { readonly paths: DataDirPaths; readonly logIsElsewhere: boolean },
 ): void {
   const index = metaNumber(store.entries('meta'), 'consistent_index');
   const { lastIndex } = raft.wal;
   const withoutLog = `start a new cluster from the store alone: tsetcd util snapshot restore ${paths.backendDir} --skip-hash-check --data-dir NEW`;
   if (logIsElsewhere && (index > lastIndex || !isLogOf(store, raft)))
-    throw new OfflineError(
+    throw new OfflineToolError(
       `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with. ` +
         `If that log is lost, and no other member is left, ${withoutLog}`,
     );
   if (index > lastIndex)
-    throw new OfflineError(
+    throw new OfflineToolError(
       `nothing was done: the log in ${paths.walDir} ends at index ${lastIndex}, before what the store holds (${index}), so this member cannot start. ` +
         `Rescue another member whose log reaches that far, or ${withoutLog}`,
     );
@@ -134,16 +134,16 @@ function checkLog(
  * Whether a log can be that of the store's member. A store does not name its member, so the log of
  * another member of the cluster passes.
  */
-function isLogOf(store: Pick<BackendView, 'entries'>, raft: RaftState): boolean {
+function isLogOf(store: Pick<BackendView, 'entries'>, raft: PersistedRaftState): boolean {
   const { NodeID: memberId } = Metadata.decode(raft.wal.metadata);
   const meta = store.entries('meta');
   const [index, term] = [metaNumber(meta, 'consistent_index'), metaNumber(meta, 'term')];
   // etcd 3.4 and older stored no term.
-  if (term !== 0 && term !== (termAt(raft, index) ?? term)) return false;
-  const members = membersIn(store);
+  if (term !== 0 && term !== (raftTermAtIndex(raft, index) ?? term)) return false;
+  const members = readStoredMembers(store);
   const isAdded = ({ Type, Index, Data }: Entry): boolean =>
     Index > index && Type === EntryType.EntryConfChange && ConfChangeCodec.decode(Data).nodeId === memberId;
-  const isKnown = members.some((m) => m.id === memberId) || removedIn(store, []).has(memberId) || raft.wal.entries.some(isAdded);
+  const isKnown = members.some((m) => m.id === memberId) || readRemovedIds(store, []).has(memberId) || raft.wal.entries.some(isAdded);
   return isKnown || members.length === 0;
 }
 
@@ -153,7 +153,7 @@ function metaNumber(meta: readonly (readonly [Uint8Array, Uint8Array])[], name: 
   return value === undefined ? 0 : decodeMetaIndex(value);
 }
 
-function removedIn(store: Pick<BackendView, 'entries'>, entries: readonly Entry[]): ReadonlySet<MemberId> {
+function readRemovedIds(store: Pick<BackendView, 'entries'>, entries: readonly Entry[]): ReadonlySet<MemberId> {
   const ids = store.entries('members_removed').map(([key]) => BigInt(`0x${utf8Text(key)}`));
   for (const { Type, Data } of entries) {
     if (Type !== EntryType.EntryConfChange) continue;
@@ -167,12 +167,12 @@ function removedIn(store: Pick<BackendView, 'entries'>, entries: readonly Entry[
  * Sorts the newest log first, but a member that began without the data of the others last: the logs of
  * a restored cluster do not contain the backup, so its log may seem to be as new as theirs.
  */
-export function byLog(a: Survivor, b: Survivor): number {
-  return Number(lacksBeginning(a)) - Number(lacksBeginning(b)) || b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex;
+export function compareByNewestLog(a: SurvivingMember, b: SurvivingMember): number {
+  return Number(wasRefusedAtFirstStart(a)) - Number(wasRefusedAtFirstStart(b)) || b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex;
 }
 
 /** Whether a member was refused before it served for the first time. */
-function lacksBeginning({ lost, members, memberId }: Survivor): boolean {
+function wasRefusedAtFirstStart({ lost, members, memberId }: SurvivingMember): boolean {
   return lost !== undefined && !members.some((m) => m.id === memberId && m.clientUrls.length > 0);
 }
 
@@ -180,7 +180,7 @@ function lacksBeginning({ lost, members, memberId }: Survivor): boolean {
  * How many entries at the end of `other` the newest log does not have. If two logs have the same
  * term at an index, they are equal up to there.
  */
-export function entriesBeyond(newest: Survivor, other: Survivor): number {
+export function countDivergentEntries(newest: SurvivingMember, other: SurvivingMember): number {
   let index = Math.min(newest.lastIndex, other.lastIndex);
   while (
     index > 0 &&
@@ -192,7 +192,7 @@ export function entriesBeyond(newest: Survivor, other: Survivor): number {
   return other.lastIndex - index;
 }
 
-export interface SoleOptions {
+export interface ForceSingleMemberOptions {
   readonly dataDir: string;
   readonly walDir: string;
   /**
@@ -209,12 +209,12 @@ export interface SoleOptions {
  * continues alone with all entries of its log.
  *
  * @returns the path of the copy that was made before
- * @throws OfflineError
+ * @throws OfflineToolError
  */
-export function makeSole(tool: Tool, options: SoleOptions): Promise<string> {
-  return offline(async () => {
+export function forceSingleMemberCluster(tool: OfflineToolContext, options: ForceSingleMemberOptions): Promise<string> {
+  return withOfflineToolErrors(async () => {
     const { disk, clock, storageLog: log } = tool;
-    const dataDir = stripped(options.dataDir);
+    const dataDir = stripTrailingSlashes(options.dataDir);
     const { paths, kind, release } = await openMemberDir(tool, dataDir, options.walDir);
     let held = true;
     const letGo = (): void => {
@@ -222,48 +222,48 @@ export function makeSole(tool: Tool, options: SoleOptions): Promise<string> {
       held = false;
     };
     try {
-      const copy = keepCopy(tool, paths, options.walDir !== '', options.copy);
+      const copy = ensureRescueCopy(tool, paths, options.walDir !== '', options.copy);
       // etcd's lock is on the log, and will be taken again when the log is opened.
       if (kind === 'etcd') letGo();
       let failed: (error: DiskError) => void = () => undefined;
       const failure = new Promise<never>((_, reject) => (failed = reject));
       const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
-      const recovered = openRecovered(
+      const recovered = openWalAtNewestSnapshot(
         { disk, clock, dir: paths.walDir, log, acceptsLoss: true, onFatal: (error) => failed(error) },
         snapshotter,
       );
       const { wal, entries, hardState, metadata, snapshot } = recovered;
       try {
         const { index: snapshotIndex = 0, term: snapshotTerm = 0 } = snapshot?.metadata ?? {};
-        const { added, hardState: last } = soleMember({
+        const { added, hardState: last } = planForceNewCluster({
           config: { initialAdvertisePeerUrls: options.peerUrls, maxLearners: Infinity },
           memberId: Metadata.decode(metadata).NodeID,
-          backend: await membership(tool, dataDir, snapshotIndex),
+          backend: await readMembership(tool, dataDir, snapshotIndex),
           entries,
           snapshotIndex,
           snapshotTerm,
           hardState,
         });
-        noteForcedOut(disk, paths.memberDir, { added, nowMs: clock.wall(), log });
+        recordForceRemovedMembers(disk, paths.memberDir, { added, nowMs: clock.wall(), log });
         await Promise.race([new Promise<void>((resolve) => wal.save(added, last, true, resolve)), failure]);
       } finally {
         await wal.close();
       }
       try {
         // A former member that returns must not stop this one.
-        noteSoleByChoice(disk, paths.memberDir);
-        acceptLostEntries(disk, paths.walDir);
-        forgetOthersRan(disk, paths.memberDir);
+        writeForcedSingleMarker(disk, paths.memberDir);
+        clearLostEntriesMarker(disk, paths.walDir);
+        removeForceRefusedMarker(disk, paths.memberDir);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
-        throw new OfflineError(
-          `${dataDir} was forced to go on alone, but a note about that is missing (${diskText(error)}): correct this, and give the command again before you start the member`,
+        throw new OfflineToolError(
+          `${dataDir} was forced to go on alone, but a note about that is missing (${formatDiskError(error)}): correct this, and give the command again before you start the member`,
           { cause: error },
         );
       }
       return copy;
     } catch (error) {
-      throw error instanceof WalError ? new OfflineError(error.message, { cause: error }) : error;
+      throw error instanceof WalError ? new OfflineToolError(error.message, { cause: error }) : error;
     } finally {
       letGo();
     }
@@ -271,8 +271,8 @@ export function makeSole(tool: Tool, options: SoleOptions): Promise<string> {
 }
 
 /** Reads the members from the store. */
-async function membership(tool: Tool, dataDir: string, snapshotIndex: number): Promise<Parameters<typeof soleMember>[0]['backend']> {
-  const store = await openStore(tool, dataDir, { locked: true });
+async function readMembership(tool: OfflineToolContext, dataDir: string, snapshotIndex: number): Promise<Parameters<typeof planForceNewCluster>[0]['backend']> {
+  const store = await openReadOnlyStore(tool, dataDir, { locked: true });
   try {
     const buckets = new Map(
       (['members', 'members_removed', 'cluster', 'meta'] as const).map((name) => [name as string, store.entries(name)]),
@@ -280,7 +280,7 @@ async function membership(tool: Tool, dataDir: string, snapshotIndex: number): P
     const entries = (bucket: string): [Uint8Array, Uint8Array][] => buckets.get(bucket) ?? [];
     const consistentIndex = metaNumber(entries('meta'), 'consistent_index');
     if (consistentIndex < snapshotIndex)
-      throw new OfflineError(
+      throw new OfflineToolError(
         `${dataDir} holds a snapshot that has not become its store yet: start the member for a moment, then stop it and try again`,
       );
     return { consistentIndex, entries, get: (bucket, key) => entries(bucket).find(([k]) => equalBytes(k, key))?.[1] };

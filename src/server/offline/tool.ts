@@ -2,10 +2,10 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import type { ResolveHost } from '../bootstrap/same-urls.ts';
-import type { Salvage } from './salvage.ts';
+import type { HostResolver } from '../bootstrap/same-urls.ts';
+import type { SkippedCorruptionReporter } from './salvage.ts';
 
-export interface Tool {
+export interface OfflineToolContext {
   readonly disk: Disk;
   readonly clock: Clock;
   /** Messages for the user, as in etcdutl. */
@@ -18,20 +18,20 @@ export interface Tool {
    */
   readonly lockTimeoutMs: number;
   /** Looks up hosts in peer URLs. Without it, names are compared as text. */
-  readonly resolveHost?: ResolveHost | undefined;
+  readonly resolveHost?: HostResolver | undefined;
   /** Skips and reports damaged rows. Without it, the first damaged row ends the tool. */
-  readonly salvage?: Salvage | undefined;
+  readonly salvage?: SkippedCorruptionReporter | undefined;
   /** Called at intervals, for a progress display. */
-  readonly progress?: ((done: Progress) => void) | undefined;
+  readonly progress?: ((done: OfflineToolProgress) => void) | undefined;
 }
 
-export interface Progress {
+export interface OfflineToolProgress {
   readonly what: 'verify' | 'copy';
   readonly bytes: number;
   readonly totalBytes: number;
 }
 
 /** Lets other work on this event loop run. */
-export function turn(tool: Tool): Promise<void> {
+export function yieldToEventLoop(tool: OfflineToolContext): Promise<void> {
   return new Promise((resolve) => tool.clock.defer(resolve));
 }

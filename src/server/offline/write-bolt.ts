@@ -1,13 +1,13 @@
 /** Writes a store as a bbolt file; the file is synced when this resolves. */
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
-import { parentOf } from '../../store/files.ts';
-import type { Tool } from './tool.ts';
+import { parentDirPath } from '../../store/files.ts';
+import type { OfflineToolContext } from './tool.ts';
 
 /** @throws DiskError, CorruptError, BoltError. An existing file under `path` is then unchanged. */
-export async function writeBolt(tool: Tool, content: Pick<StoreContent, 'rows' | 'entries'>, path: string): Promise<number> {
+export async function writeStoreAsBoltFile(tool: OfflineToolContext, content: Pick<StoreContent, 'rows' | 'entries'>, path: string): Promise<number> {
   const { disk, clock } = tool;
-  const temporary = `${parentOf(path)}/db.tmp.new`;
+  const temporary = `${parentDirPath(path)}/db.tmp.new`;
   const snapshot = new BoltSnapshot({
     view: { rows: () => content.rows(), entries: (bucket) => content.entries(bucket), release: () => undefined },
     clock,
@@ -23,7 +23,7 @@ export async function writeBolt(tool: Tool, content: Pick<StoreContent, 'rows' |
     }
     file.sync();
     disk.rename(temporary, path);
-    disk.syncDir(parentOf(path));
+    disk.syncDir(parentDirPath(path));
     return totalBytes;
   } catch (error) {
     disk.unlink(temporary);

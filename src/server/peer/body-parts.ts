@@ -1,5 +1,5 @@
 /** Cuts a body, which arrives in chunks of any length, into the parts that its reader asks for. */
-export class BodyParts {
+export class HttpBodySplitter {
   /** Bytes that the current part still needs. */
   #missing = 0;
   #each: (chunk: Uint8Array) => void = () => undefined;

@@ -2,14 +2,14 @@
  * The headers by which members identify themselves, and the check whether they may talk to each
  * other. Source: peer-protocol.md "Compatibility check".
  */
-import { compareMinors } from '../../base/version.ts';
+import { compareMinorVersions } from '../../base/version.ts';
 import type { MemberId } from '../../raft/types.ts';
-import { idText } from '../membership/ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 
 /** The oldest cluster version that this server supports. */
 export const minClusterVersion = '3.0.0';
 
-export interface OwnIdentity {
+export interface LocalMemberIdentity {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
   readonly serverVersion: string;
@@ -18,40 +18,40 @@ export interface OwnIdentity {
 }
 
 /** Headers for every request to a peer. */
-export function ownHeaders(own: OwnIdentity): Record<string, string> {
+export function peerIdentityHeaders(own: LocalMemberIdentity): Record<string, string> {
   return {
-    'X-Server-From': idText(own.memberId),
+    'X-Server-From': formatIdAsHex(own.memberId),
     'X-Server-Version': own.serverVersion,
     'X-Min-Cluster-Version': minClusterVersion,
-    'X-Etcd-Cluster-ID': idText(own.clusterId),
+    'X-Etcd-Cluster-ID': formatIdAsHex(own.clusterId),
     'X-PeerURLs': own.peerUrls().join(','),
   };
 }
 
-export const incompatibleVersion = 'incompatible version';
-export const clusterIdMismatch = 'cluster ID mismatch';
+export const incompatibleVersionMessage = 'incompatible version';
+export const clusterIdMismatchMessage = 'cluster ID mismatch';
 
 /** Why a request is refused with 412; undefined when it is accepted. */
-export function refusal(own: OwnIdentity, headers: ReadonlyMap<string, string>): string | undefined {
+export function checkPeerCompatibility(own: LocalMemberIdentity, headers: ReadonlyMap<string, string>): string | undefined {
   const server = headers.get('x-server-version') ?? '2.0.0';
   const least = headers.get('x-min-cluster-version') ?? '2.0.0';
-  if (compareMinor(server, minClusterVersion) < 0 || compareMinor(least, own.serverVersion) > 0) return incompatibleVersion;
-  if (headers.get('x-etcd-cluster-id') !== idText(own.clusterId)) return clusterIdMismatch;
+  if (compareMajorMinorStrings(server, minClusterVersion) < 0 || compareMajorMinorStrings(least, own.serverVersion) > 0) return incompatibleVersionMessage;
+  if (headers.get('x-etcd-cluster-id') !== formatIdAsHex(own.clusterId)) return clusterIdMismatchMessage;
   return undefined;
 }
 
 /** Whether a server supports streams, as all do from 2.1 on. A missing version means no. */
-export function servesStreams(version: string | undefined): boolean {
-  return version !== undefined && compareMinor(version, '2.1.0') >= 0;
+export function versionSupportsStreams(version: string | undefined): boolean {
+  return version !== undefined && compareMajorMinorStrings(version, '2.1.0') >= 0;
 }
 
 /** Compares only major and minor. Text that is not a version counts as 0.0. */
-export function compareMinor(a: string, b: string): number {
+export function compareMajorMinorStrings(a: string, b: string): number {
   const known = (version: string): string => (/^\d{1,6}\.\d{1,6}\./.test(version) ? version : '0.0');
-  return compareMinors(known(a), known(b));
+  return compareMinorVersions(known(a), known(b));
 }
 
 /** A member id in a path or header: hex of at most 64 bits. */
-export function parseId(text: string): MemberId | undefined {
+export function parseHexMemberId(text: string): MemberId | undefined {
   return /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined;
 }

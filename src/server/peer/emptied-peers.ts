@@ -7,19 +7,19 @@
  */
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { hasServed } from './first-meeting.ts';
+import { hasMemberEverServed } from './first-meeting.ts';
 
-export interface EmptiedPeersOptions {
+export interface PeerDataLossDetectorOptions {
   readonly memberId: MemberId;
   /** The members in this member's store. */
   readonly members: () => readonly ClusterMember[];
 }
 
-export class EmptiedPeers {
-  readonly #options: EmptiedPeersOptions;
+export class PeerDataLossDetector {
+  readonly #options: PeerDataLossDetectorOptions;
   readonly #ids = new Set<MemberId>();
 
-  constructor(options: EmptiedPeersOptions) {
+  constructor(options: PeerDataLossDetectorOptions) {
     this.#options = options;
   }
 
@@ -30,7 +30,7 @@ export class EmptiedPeers {
    */
   isHarmful(peer: MemberId, theirs: readonly ClusterMember[]): boolean {
     const voters = this.#options.members().filter((m) => !m.isLearner);
-    if (!hasServed(voters.find((m) => m.id === peer)) || theirs.some(hasServed)) {
+    if (!hasMemberEverServed(voters.find((m) => m.id === peer)) || theirs.some(hasMemberEverServed)) {
       this.#ids.delete(peer);
       return false;
     }

@@ -1,6 +1,6 @@
 /** The checksum by which the receiver of a store's file knows that it has what was sent. */
 import { crc32 } from 'node:zlib';
-import { parseSegmentName, recordHeader } from '../../store/revlog/format.ts';
+import { parseSegmentName, recordHeaderBytes } from '../../store/revlog/format.ts';
 
 export interface FileChecksum {
   /** Call this with all bytes in order, in chunks of any length. */
@@ -9,11 +9,11 @@ export interface FileChecksum {
   readonly value: number;
 }
 
-export function checksumFor(name: string): FileChecksum {
-  return parseSegmentName(name) === undefined ? new OfBytes() : new OfRecords();
+export function createFileChecksum(name: string): FileChecksum {
+  return parseSegmentName(name) === undefined ? new ByteChecksum() : new RecordChecksum();
 }
 
-class OfBytes implements FileChecksum {
+class ByteChecksum implements FileChecksum {
   value = 0;
 
   push(chunk: Uint8Array): void {
@@ -31,7 +31,7 @@ const factor = 0x9e3779b1;
  * against its own, so this covers every byte. Reading them all again would take a tenth of the CPU
  * time of a transfer.
  */
-class OfRecords implements FileChecksum {
+class RecordChecksum implements FileChecksum {
   #sum = 1;
   /** The beginning of a record that was split between chunks. */
   readonly #head = new Uint8Array(headBytes);
@@ -62,7 +62,7 @@ class OfRecords implements FileChecksum {
     const mixed = Math.imul(this.#sum ^ int32(bytes, at), factor);
     this.#sum = mixed ^ (mixed >>> 15);
     // The receiver refuses a shorter one.
-    return Math.max(recordHeader, int32(bytes, at + 4) >>> 0);
+    return Math.max(recordHeaderBytes, int32(bytes, at + 4) >>> 0);
   }
 }
 

@@ -9,7 +9,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import type { EmptiedPeers } from './emptied-peers.ts';
+import type { PeerDataLossDetector } from './emptied-peers.ts';
 
 /** Maximum number of messages that wait for one peer's answer. Raft sends again what is dropped. */
 const waitingMax = 64;
@@ -17,7 +17,7 @@ const waitingMax = 64;
  * How long to ask a peer that gives no answer, or one that decides nothing, ms. A peer that has never
  * answered is accepted then.
  */
-const patienceMs = 5000;
+const queryTimeoutMs = 5000;
 /**
  * How long to wait for a leader before a doubtful vote counts, ms: longer than an election takes on
  * a slow machine, and shorter than supervisors usually wait for a start.
@@ -28,11 +28,11 @@ const leaderlessMs = 30_000;
  * Why a peer is doubtful: it has a write that this member lacks, it has lost its data
  * (`emptied-peers.ts`), or it belongs to a former cluster (`former-members.ts`).
  */
-export type Suspicion = 'wrote since' | 'lost its data' | 'served elsewhere';
+export type PeerDistrustReason = 'wrote since' | 'lost its data' | 'served elsewhere';
 
-export interface MeetingRule {
+export interface PeerAdmissionRule {
   /** Whether the peer must be asked before the message is accepted. */
-  asksBefore(m: Message): boolean;
+  requiresCheck(m: Message): boolean;
   /**
    * Judges a peer by the entries of this member and of the peer in its list, undefined when there
    * are none.
@@ -43,7 +43,7 @@ export interface MeetingRule {
     own: ClusterMember | undefined,
     askedMs: number,
     peer: ClusterMember | undefined,
-    suspicion: Suspicion | undefined,
+    suspicion: PeerDistrustReason | undefined,
   ): 'accept' | 'ask again' | 'refuse';
 }
 
@@ -52,9 +52,9 @@ export interface MeetingRule {
  * data, and with it its votes and acknowledgements: with its vote, a member could lead that lacks
  * acknowledged writes.
  */
-export const newMember: MeetingRule = {
-  asksBefore: () => true,
-  judge: (own) => (hasServed(own) ? 'refuse' : 'accept'),
+export const newMemberAdmissionRule: PeerAdmissionRule = {
+  requiresCheck: () => true,
+  judge: (own) => (hasMemberEverServed(own) ? 'refuse' : 'accept'),
 };
 
 /**
@@ -62,13 +62,13 @@ export const newMember: MeetingRule = {
  * cluster, also the one by which this member published its addresses. If a leader does not know
  * them, a majority has lost its data and founded the cluster again: raft would mix both histories.
  */
-export const returningMember: MeetingRule = {
-  asksBefore: ({ type }) => type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap,
+export const returningMemberAdmissionRule: PeerAdmissionRule = {
+  requiresCheck: ({ type }) => type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap,
   judge(own, askedMs) {
     // A leader does not list a member that was removed, which learns that in another way.
-    if (own === undefined || hasServed(own)) return 'accept';
+    if (own === undefined || hasMemberEverServed(own)) return 'accept';
     // A leader that has just started may not have applied its log yet.
-    return askedMs >= patienceMs ? 'refuse' : 'ask again';
+    return askedMs >= queryTimeoutMs ? 'refuse' : 'ask again';
   },
 };
 
@@ -86,8 +86,8 @@ export const returningMember: MeetingRule = {
  * The vote of a member that has lost its data never counts while others may have writes that this one
  * lacks.
  */
-export const returningCandidate: MeetingRule = {
-  asksBefore: ({ type, reject }) => !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp),
+export const returningCandidateVoteRule: PeerAdmissionRule = {
+  requiresCheck: ({ type, reject }) => !reject && (type === MessageType.MsgPreVoteResp || type === MessageType.MsgVoteResp),
   judge(own, askedMs, peer, suspicion) {
     if (suspicion === 'lost its data') return 'ask again';
     if (!missedStart(own, peer)) return 'accept';
@@ -96,38 +96,38 @@ export const returningCandidate: MeetingRule = {
 };
 
 /** Whether a peer has served, and does not know that this member has. */
-const missedStart = (own: ClusterMember | undefined, peer: ClusterMember | undefined): boolean => hasServed(peer) && !hasServed(own);
+const missedStart = (own: ClusterMember | undefined, peer: ClusterMember | undefined): boolean => hasMemberEverServed(peer) && !hasMemberEverServed(own);
 
-export const hasServed = (m: ClusterMember | undefined): boolean => m !== undefined && m.clientUrls.length > 0;
+export const hasMemberEverServed = (m: ClusterMember | undefined): boolean => m !== undefined && m.clientUrls.length > 0;
 
-export interface FirstMeetingOptions {
+export interface PeerAdmissionOptions {
   readonly memberId: MemberId;
   readonly clock: Pick<Clock, 'mono'>;
-  readonly rule: MeetingRule;
+  readonly rule: PeerAdmissionRule;
   /**
    * Asks a peer for the members that it knows; `done` gets undefined without an answer.
    */
-  readonly ask: (peer: MemberId, done: (members: readonly ClusterMember[] | undefined, suspicion?: Suspicion) => void) => void;
+  readonly ask: (peer: MemberId, done: (members: readonly ClusterMember[] | undefined, suspicion?: PeerDistrustReason) => void) => void;
   /** Whether this member knows a leader. Those that made it leader have been asked then. */
   readonly hasLeader: () => boolean;
   readonly step: (m: Message) => void;
   /** Called once for each peer whose answer decides nothing yet. */
-  readonly onDoubt: (peer: MemberId, suspicion: Suspicion | undefined) => void;
+  readonly onDoubt: (peer: MemberId, suspicion: PeerDistrustReason | undefined) => void;
   /** Called once when the rule refuses a peer. No message is accepted after that. */
   readonly onRefused: () => void;
 }
 
-export interface AskingOptions extends Pick<FirstMeetingOptions, 'memberId' | 'ask'> {
+export interface PeerDistrustCheckOptions extends Pick<PeerAdmissionOptions, 'memberId' | 'ask'> {
   /** Asks whether this member lacks the peer's newest write. False without an answer. */
   readonly lacksWriteOf: (peer: MemberId, done: (does: boolean) => void) => void;
-  readonly emptied: Pick<EmptiedPeers, 'isHarmful'>;
+  readonly emptied: Pick<PeerDataLossDetector, 'isHarmful'>;
 }
 
 /**
  * Returns an `ask` that also finds reasons to suspect a peer. One that missed this member's first start
  * is asked for its newest write.
  */
-export function askingForMore({ memberId, ask, lacksWriteOf, emptied }: AskingOptions): FirstMeetingOptions['ask'] {
+export function withPeerDistrustChecks({ memberId, ask, lacksWriteOf, emptied }: PeerDistrustCheckOptions): PeerAdmissionOptions['ask'] {
   return (peer, done) => {
     const missed = (members: readonly ClusterMember[] | undefined): boolean =>
       missedStart(
@@ -147,7 +147,7 @@ export function askingForMore({ memberId, ask, lacksWriteOf, emptied }: AskingOp
   };
 }
 
-interface Acquaintance {
+interface PeerAdmissionState {
   readonly sinceMs: number;
   isAsked: boolean;
   isDoubted: boolean;
@@ -155,32 +155,32 @@ interface Acquaintance {
   waiting: Message[];
 }
 
-export class FirstMeeting {
-  readonly #options: FirstMeetingOptions;
-  readonly #peers = new Map<MemberId, Acquaintance>();
-  #isOver = false;
+export class PeerAdmission {
+  readonly #options: PeerAdmissionOptions;
+  readonly #peers = new Map<MemberId, PeerAdmissionState>();
+  #isFinished = false;
   #isRefused = false;
 
-  constructor(options: FirstMeetingOptions) {
+  constructor(options: PeerAdmissionOptions) {
     this.#options = options;
   }
 
   step(m: Message): void {
     const { clock, rule, hasLeader, step } = this.#options;
     if (this.#isRefused) return;
-    this.#isOver ||= hasLeader();
-    if (this.#isOver) return step(m);
+    this.#isFinished ||= hasLeader();
+    if (this.#isFinished) return step(m);
     let peer = this.#peers.get(m.from);
-    if (peer?.isMet === true || !rule.asksBefore(m)) return step(m);
+    if (peer?.isMet === true || !rule.requiresCheck(m)) return step(m);
     if (peer === undefined) {
       peer = { sinceMs: clock.mono(), isAsked: false, isDoubted: false, isMet: false, waiting: [] };
       this.#peers.set(m.from, peer);
     }
     if (peer.waiting.length < waitingMax) peer.waiting.push(m);
-    if (!peer.isAsked) this.#meet(m.from, peer);
+    if (!peer.isAsked) this.#checkPeer(m.from, peer);
   }
 
-  #meet(id: MemberId, peer: Acquaintance): void {
+  #checkPeer(id: MemberId, peer: PeerAdmissionState): void {
     const { clock, rule, ask, memberId, hasLeader, onDoubt, onRefused, step } = this.#options;
     peer.isAsked = true;
     ask(id, (members, suspicion) => {
@@ -189,12 +189,12 @@ export class FirstMeeting {
       peer.isAsked = false;
       if (this.#isRefused) return;
       // With a leader, this member may have published itself meanwhile.
-      this.#isOver ||= hasLeader();
-      if (!this.#isOver) {
+      this.#isFinished ||= hasLeader();
+      if (!this.#isFinished) {
         const askedMs = clock.mono() - peer.sinceMs;
         const entryOf = (member: MemberId): ClusterMember | undefined => members?.find((m) => m.id === member);
         // A peer that once gave reason for doubt must answer: it may have become busy, or be about to stop.
-        const silentVerdict = askedMs >= patienceMs && !peer.isDoubted ? 'accept' : 'ask again';
+        const silentVerdict = askedMs >= queryTimeoutMs && !peer.isDoubted ? 'accept' : 'ask again';
         const verdict = members === undefined ? silentVerdict : rule.judge(entryOf(memberId), askedMs, entryOf(id), suspicion);
         if (verdict === 'ask again') {
           if (members !== undefined && !peer.isDoubted) onDoubt(id, suspicion);

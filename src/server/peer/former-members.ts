@@ -15,9 +15,9 @@
  */
 import { type MemberId, MessageType } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { type FirstMeetingOptions, hasServed, type MeetingRule } from './first-meeting.ts';
+import { type PeerAdmissionOptions, hasMemberEverServed, type PeerAdmissionRule } from './first-meeting.ts';
 
-export interface FormerMembersOptions {
+export interface FormerClusterGuardOptions {
   readonly memberId: MemberId;
   /** The members in this member's store. */
   readonly members: () => readonly ClusterMember[];
@@ -25,7 +25,7 @@ export interface FormerMembersOptions {
 }
 
 /** What a candidate or a leader sends. */
-const leading: ReadonlySet<MessageType> = new Set([
+const leaderMessageTypes: ReadonlySet<MessageType> = new Set([
   MessageType.MsgPreVote,
   MessageType.MsgVote,
   MessageType.MsgApp,
@@ -33,13 +33,13 @@ const leading: ReadonlySet<MessageType> = new Set([
   MessageType.MsgSnap,
 ]);
 
-/** The rule, and how to ask, for a `FirstMeeting` that never ends. */
-export function formerMembers({ memberId, members, ask }: FormerMembersOptions): Pick<FirstMeetingOptions, 'ask'> & { rule: MeetingRule } {
-  const servedIn = (list: readonly ClusterMember[] | undefined, id: MemberId): boolean => hasServed(list?.find((m) => m.id === id));
+/** The rule, and how to ask, for a `PeerAdmission` that never ends. */
+export function createFormerClusterGuard({ memberId, members, ask }: FormerClusterGuardOptions): Pick<PeerAdmissionOptions, 'ask'> & { rule: PeerAdmissionRule } {
+  const servedIn = (list: readonly ClusterMember[] | undefined, id: MemberId): boolean => hasMemberEverServed(list?.find((m) => m.id === id));
   return {
     rule: {
       // This member may have missed how a leader joined: it is not in the list then.
-      asksBefore: ({ type, from }) => leading.has(type) && members().some((m) => m.id === from && !hasServed(m)),
+      requiresCheck: ({ type, from }) => leaderMessageTypes.has(type) && members().some((m) => m.id === from && !hasMemberEverServed(m)),
       judge: (_own, _askedMs, _peer, suspicion) => (suspicion === undefined ? 'accept' : 'ask again'),
     },
     ask(peer, done) {

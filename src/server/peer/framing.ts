@@ -16,12 +16,12 @@
  * Source: peer-protocol.md.
  */
 import { EntryCodec, MessageCodec } from '../../api/gen/raftpb.ts';
-import { Writer } from '../../api/proto-io.ts';
+import { ProtoWriter } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { type Entry, type MemberId, type Message, MessageType } from '../../raft/types.ts';
 
 /** Largest message on a stream, in bytes; etcd's limit. */
-export const messageBytesMax = 512 * 1024 * 1024;
+export const peerMessageBytesMax = 512 * 1024 * 1024;
 /**
  * Maximum number of entries in one 0x01 record. raft limits a message to 1 MiB, so more than this
  * cannot be valid.
@@ -36,12 +36,12 @@ const two32 = 4294967296;
 const RecordKind = { heartbeat: 0, entries: 1, message: 2 } as const;
 
 /** A peer violated the stream's format: close the stream. */
-export class FrameError extends Error {
+export class PeerStreamFrameError extends Error {
   readonly code = 'frame';
 }
 
 /** Encodes messages into a buffer, which `take` returns. */
-export interface StreamEncoder {
+export interface PeerStreamEncoder {
   message(m: Message): void;
   heartbeat(): void;
   /** Bytes that were written and not yet taken. */
@@ -54,21 +54,21 @@ export interface StreamEncoder {
  * Decodes messages from pieces of any size. Entries refer to the pieces, so these must not be
  * changed afterwards.
  */
-export interface StreamDecoder {
-  /** @throws FrameError, DecodeError */
+export interface PeerStreamDecoder {
+  /** @throws PeerStreamFrameError, DecodeError */
   push(piece: Uint8Array, each: (m: Message) => void): void;
 }
 
-export function encoderOf(kind: 'message' | 'msgapp'): StreamEncoder {
+export function createPeerStreamEncoder(kind: 'message' | 'msgapp'): PeerStreamEncoder {
   return kind === 'message' ? new MessageEncoder() : new MsgAppEncoder();
 }
 
-export function decoderOf(kind: 'message' | 'msgapp', ends: { readonly local: MemberId; readonly remote: MemberId }): StreamDecoder {
+export function createPeerStreamDecoder(kind: 'message' | 'msgapp', ends: { readonly local: MemberId; readonly remote: MemberId }): PeerStreamDecoder {
   return kind === 'message' ? new MessageDecoder() : new MsgAppDecoder(ends);
 }
 
-abstract class Output {
-  protected w = new Writer(4096);
+abstract class OutputBuffer {
+  protected w = new ProtoWriter(4096);
 
   get bytes(): number {
     return this.w.pos;
@@ -77,7 +77,7 @@ abstract class Output {
   take(): Uint8Array {
     const out = this.w.finish();
     this.w.reset();
-    if (this.w.buf.length > bufferKeptBytes) this.w = new Writer(4096);
+    if (this.w.buf.length > bufferKeptBytes) this.w = new ProtoWriter(4096);
     return out;
   }
 
@@ -103,7 +103,7 @@ abstract class Output {
   }
 }
 
-class MessageEncoder extends Output implements StreamEncoder {
+class MessageEncoder extends OutputBuffer implements PeerStreamEncoder {
   message(m: Message): void {
     const start = this.open();
     MessageCodec.write(m, this.w);
@@ -115,7 +115,7 @@ class MessageEncoder extends Output implements StreamEncoder {
   }
 }
 
-class MsgAppEncoder extends Output implements StreamEncoder {
+class MsgAppEncoder extends OutputBuffer implements PeerStreamEncoder {
   #term = 0;
   #index = 0;
 
@@ -149,15 +149,15 @@ class MsgAppEncoder extends Output implements StreamEncoder {
 }
 
 /** Collects pieces and returns exact lengths. Bytes within one piece are not copied. */
-class Input {
-  #pieces: Uint8Array[] = [];
+class InputBuffer {
+  #chunks: Uint8Array[] = [];
   /** Number of used bytes in the first piece. */
   #at = 0;
   #bytes = 0;
 
   push(piece: Uint8Array): void {
     if (piece.length === 0) return;
-    this.#pieces.push(piece);
+    this.#chunks.push(piece);
     this.#bytes += piece.length;
   }
 
@@ -165,13 +165,13 @@ class Input {
   take(n: number): Uint8Array | undefined {
     if (n > this.#bytes) return undefined;
     if (n === 0) return emptyBytes;
-    const first = this.#pieces[0] as Uint8Array;
+    const first = this.#chunks[0] as Uint8Array;
     this.#bytes -= n;
     if (first.length - this.#at >= n) {
       const out = first.subarray(this.#at, this.#at + n);
       this.#at += n;
       if (this.#at === first.length) {
-        this.#pieces.shift();
+        this.#chunks.shift();
         this.#at = 0;
       }
       return out;
@@ -180,7 +180,7 @@ class Input {
     let filled = 0;
     let used = 0;
     while (filled < n) {
-      const piece = this.#pieces[used] as Uint8Array;
+      const piece = this.#chunks[used] as Uint8Array;
       const part = piece.subarray(this.#at, this.#at + n - filled);
       out.set(part, filled);
       filled += part.length;
@@ -190,7 +190,7 @@ class Input {
         this.#at = 0;
       }
     }
-    this.#pieces.splice(0, used);
+    this.#chunks.splice(0, used);
     return out;
   }
 
@@ -203,12 +203,12 @@ class Input {
 }
 
 function checkedLength(length: number): number {
-  if (length > messageBytesMax) throw new FrameError(`a record of ${length} bytes is above the limit of ${messageBytesMax}`);
+  if (length > peerMessageBytesMax) throw new PeerStreamFrameError(`a record of ${length} bytes is above the limit of ${peerMessageBytesMax}`);
   return length;
 }
 
-class MessageDecoder implements StreamDecoder {
-  readonly #in = new Input();
+class MessageDecoder implements PeerStreamDecoder {
+  readonly #in = new InputBuffer();
   #length: number | undefined;
 
   push(piece: Uint8Array, each: (m: Message) => void): void {
@@ -229,8 +229,8 @@ class MessageDecoder implements StreamDecoder {
   }
 }
 
-class MsgAppDecoder implements StreamDecoder {
-  readonly #in = new Input();
+class MsgAppDecoder implements PeerStreamDecoder {
+  readonly #in = new InputBuffer();
   readonly #local: MemberId;
   readonly #remote: MemberId;
   #term = 0;
@@ -272,7 +272,7 @@ class MsgAppDecoder implements StreamDecoder {
           break;
         }
         default:
-          throw new FrameError(`unknown record type ${this.#kind}`);
+          throw new PeerStreamFrameError(`unknown record type ${this.#kind}`);
       }
       this.#kind = undefined;
     }
@@ -293,7 +293,7 @@ class MsgAppDecoder implements StreamDecoder {
     if (this.#entriesLeft === undefined) {
       const count = this.#in.u64();
       if (count === undefined) return undefined;
-      if (count > entriesMax) throw new FrameError(`a record of ${count} entries is above the limit of ${entriesMax}`);
+      if (count > entriesMax) throw new PeerStreamFrameError(`a record of ${count} entries is above the limit of ${entriesMax}`);
       this.#entriesLeft = count;
     }
     while (this.#entriesLeft > 0) {
@@ -304,7 +304,7 @@ class MsgAppDecoder implements StreamDecoder {
     }
     const commit = this.#in.u64();
     if (commit === undefined) return undefined;
-    if (!Number.isSafeInteger(commit)) throw new FrameError('a commit index that no raft reaches');
+    if (!Number.isSafeInteger(commit)) throw new PeerStreamFrameError('a commit index that no raft reaches');
     const entries = this.#entries;
     this.#entries = [];
     this.#entriesLeft = undefined;

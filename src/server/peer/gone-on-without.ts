@@ -10,20 +10,20 @@ import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { type DatedIds, overwriteDatedIds, readDatedIds } from '../membership/dated-ids.ts';
-import { goneOnWithoutName } from '../membership/note-names.ts';
+import { type MemberTimestamps, overwriteMemberTimestamps, readMemberTimestamps } from '../membership/dated-ids.ts';
+import { absenceLogFileName } from '../membership/note-names.ts';
 
 const title = 'members without which the others had a leader, and until when, in seconds since 1970:';
-const lookMs = 1000;
+const checkIntervalMs = 1000;
 /** How often the times on the disk are renewed, seconds. */
-export const saveSeconds = 5;
+export const absenceLogSaveSeconds = 5;
 /**
  * How long after its start a member has no opinion about others that it has not met since, ms. They may
  * have been forced to go on alone while it was down, because its cluster was lost.
  */
-export const startMs = 30_000;
+export const absenceStartupGraceMs = 30_000;
 
-export interface GoneOnWithoutOptions {
+export interface AbsenceLogOptions {
   readonly disk: Disk;
   readonly log: Log;
   readonly memberDir: string;
@@ -32,45 +32,45 @@ export interface GoneOnWithoutOptions {
   readonly members: () => readonly ClusterMember[];
   readonly isConnectedWith: (id: MemberId) => boolean;
   /** Whether this member was connected with that one since its start. */
-  readonly hasMet: (id: MemberId) => boolean;
+  readonly hasEverConnected: (id: MemberId) => boolean;
   /** Whether there is a leader, which is connected to this member or, if it is this one, to a majority. */
   readonly isLed: () => boolean;
 }
 
-export class GoneOnWithout {
-  readonly #options: GoneOnWithoutOptions;
+export class AbsenceLog {
+  readonly #options: AbsenceLogOptions;
   readonly #path: string;
   readonly #until: Map<MemberId, number>;
   readonly #startedMs: number;
   readonly #timer: Timer;
   #savedSeconds = 0;
   /** Since when there has been a leader, monotonic ms. */
-  #ledSinceMs: number | undefined;
-  #hasRoom: boolean;
+  #leaderSinceMs: number | undefined;
+  #isSpaceReserved: boolean;
   #isWarned = false;
 
-  constructor(options: GoneOnWithoutOptions) {
+  constructor(options: AbsenceLogOptions) {
     const { disk, log, memberDir, clock } = options;
     this.#options = options;
-    this.#path = `${memberDir}/${goneOnWithoutName}`;
-    this.#until = readDatedIds(disk, this.#path, log);
-    this.#hasRoom = disk.stat(this.#path) !== undefined;
+    this.#path = `${memberDir}/${absenceLogFileName}`;
+    this.#until = readMemberTimestamps(disk, this.#path, log);
+    this.#isSpaceReserved = disk.stat(this.#path) !== undefined;
     this.#startedMs = clock.mono();
-    this.#timer = clock.every(lookMs, () => this.#look());
+    this.#timer = clock.every(checkIntervalMs, () => this.#check());
   }
 
   /** For each of these members, how long ago the cluster last went on without it, in seconds. */
-  get secondsAgo(): DatedIds {
-    this.#look();
+  get secondsAgo(): MemberTimestamps {
+    this.#check();
     const now = this.#nowSeconds;
     // If a time seems to lie in the future, the clock is wrong.
     return new Map([...this.#until].map(([id, until]) => [id, Math.max(0, now - until)]));
   }
 
   /** For how long there has been a leader since this member started, in seconds. */
-  get ledSeconds(): number {
-    this.#look();
-    return this.#ledSinceMs === undefined ? 0 : (this.#options.clock.mono() - this.#ledSinceMs) / 1000;
+  get secondsWithLeader(): number {
+    this.#check();
+    return this.#leaderSinceMs === undefined ? 0 : (this.#options.clock.mono() - this.#leaderSinceMs) / 1000;
   }
 
   close(): void {
@@ -82,11 +82,11 @@ export class GoneOnWithout {
     return Math.floor(this.#options.clock.wall() / 1000);
   }
 
-  #look(): void {
-    const { clock, memberId, members, isConnectedWith, hasMet, isLed } = this.#options;
+  #check(): void {
+    const { clock, memberId, members, isConnectedWith, hasEverConnected: hasMet, isLed } = this.#options;
     const [now, all, hasLeader] = [this.#nowSeconds, members(), isLed()];
-    const isYoung = clock.mono() - this.#startedMs < startMs;
-    this.#ledSinceMs = hasLeader ? (this.#ledSinceMs ?? clock.mono()) : undefined;
+    const isYoung = clock.mono() - this.#startedMs < absenceStartupGraceMs;
+    this.#leaderSinceMs = hasLeader ? (this.#leaderSinceMs ?? clock.mono()) : undefined;
     const before = this.#until.size;
     let isNew = false;
     for (const { id } of all) {
@@ -99,18 +99,18 @@ export class GoneOnWithout {
     }
     // Without a member list, the store has not been read.
     if (all.length > 0) for (const id of this.#until.keys()) if (!all.some((m) => m.id === id)) this.#until.delete(id);
-    const isDue = this.#until.size > 0 && hasLeader && Math.abs(now - this.#savedSeconds) >= saveSeconds;
+    const isDue = this.#until.size > 0 && hasLeader && Math.abs(now - this.#savedSeconds) >= absenceLogSaveSeconds;
     // Take the room for the note while the disk has some.
-    const needsRoom = !this.#hasRoom && all.length > 1;
+    const needsRoom = !this.#isSpaceReserved && all.length > 1;
     if (isNew || this.#until.size < before || isDue || needsRoom) this.#save();
   }
 
   /** Without a sync, which could hold the member up. */
   #save(): void {
     this.#savedSeconds = this.#nowSeconds;
-    this.#hasRoom = true;
+    this.#isSpaceReserved = true;
     try {
-      overwriteDatedIds(this.#options.disk, this.#path, { title, ids: this.#until });
+      overwriteMemberTimestamps(this.#options.disk, this.#path, { title, ids: this.#until });
     } catch (error) {
       if (!this.#isWarned)
         this.#options.log.warn(

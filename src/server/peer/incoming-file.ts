@@ -4,49 +4,49 @@
  * write-ahead log would wait.
  */
 import type { DiskError, DiskFile, DiskOp } from '../../base/disk.ts';
-import { type Submit, syncEveryBytes } from '../../store/files.ts';
+import { type SubmitDiskJob, syncEveryBytes } from '../../store/files.ts';
 
 /**
  * Bytes that are written at a time. Waking up a disk thread for every 64 KB that arrive would cost
  * more than to copy them. The copy also lets the garbage collector free each chunk while it is young.
  */
-export const pieceBytes = 1024 * 1024;
+export const incomingFileChunkBytes = 1024 * 1024;
 
-export interface IncomingFileOptions {
+export interface IncomingStoreFileOptions {
   readonly file: DiskFile;
   /** The threads for writes and for syncs, so that the next piece is written during a sync. */
-  readonly write: Submit;
-  readonly sync: Submit;
+  readonly write: SubmitDiskJob;
+  readonly sync: SubmitDiskJob;
   /** Whether to keep it out of the system's page cache. */
   readonly uncached: boolean;
-  /** Buffers of `pieceBytes` that can be used again. */
+  /** Buffers of `incomingFileChunkBytes` that can be used again. */
   readonly spare: Buffer[];
   /** Called with the number of bytes that have become durable, or once with an error. */
   readonly onSynced: (error: DiskError | undefined, bytes: number) => void;
 }
 
-export class IncomingFile {
-  readonly #options: IncomingFileOptions;
-  #piece: Buffer | undefined;
-  #pieceUsed = 0;
+export class IncomingStoreFile {
+  readonly #options: IncomingStoreFileOptions;
+  #chunk: Buffer | undefined;
+  #chunkUsed = 0;
   #unsyncedBytes = 0;
   #isFinishing = false;
   #failed = false;
   bytes = 0;
 
-  constructor(options: IncomingFileOptions) {
+  constructor(options: IncomingStoreFileOptions) {
     this.#options = options;
   }
 
   write(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length;) {
-      const piece = (this.#piece ??= this.#options.spare.pop() ?? Buffer.allocUnsafeSlow(pieceBytes));
-      const part = chunk.subarray(at, at + pieceBytes - this.#pieceUsed);
-      piece.set(part, this.#pieceUsed);
-      this.#pieceUsed += part.length;
+      const piece = (this.#chunk ??= this.#options.spare.pop() ?? Buffer.allocUnsafeSlow(incomingFileChunkBytes));
+      const part = chunk.subarray(at, at + incomingFileChunkBytes - this.#chunkUsed);
+      piece.set(part, this.#chunkUsed);
+      this.#chunkUsed += part.length;
       this.bytes += part.length;
       at += part.length;
-      if (this.#pieceUsed === pieceBytes)
+      if (this.#chunkUsed === incomingFileChunkBytes)
         this.#flush(() => {
           if (this.#unsyncedBytes >= syncEveryBytes) this.#sync();
         });
@@ -76,10 +76,10 @@ export class IncomingFile {
   /** Writes the current piece. */
   #flush(then: () => void): void {
     const { file, write, spare, uncached } = this.#options;
-    const piece = this.#piece;
-    const bytes = this.#pieceUsed;
-    this.#piece = undefined;
-    this.#pieceUsed = 0;
+    const piece = this.#chunk;
+    const bytes = this.#chunkUsed;
+    this.#chunk = undefined;
+    this.#chunkUsed = 0;
     const ops: DiskOp[] =
       piece === undefined ? [] : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes, uncached }];
     this.#run(write, ops, () => {
@@ -102,7 +102,7 @@ export class IncomingFile {
    * Calls `then` unless this operation or an earlier one failed: after a failed sync, the next one
    * may succeed although data is lost.
    */
-  #run(submit: Submit, ops: readonly DiskOp[], then: () => void): void {
+  #run(submit: SubmitDiskJob, ops: readonly DiskOp[], then: () => void): void {
     const isTaken = submit(ops, (error) => {
       if (this.#failed) return;
       if (error === undefined) return then();

@@ -3,8 +3,8 @@ import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:h
 import { Agent as TlsAgent, request as secureRequest } from 'node:https';
 import { connect, type LookupFunction, type NetConnectOpts } from 'node:net';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { clientAlert, secretOf } from '../../wire/tls-alert.ts';
-import { handshakeError } from '../../wire/tls-words.ts';
+import { buildClientTlsAlert, parseKeyLogSecret } from '../../wire/tls-alert.ts';
+import { formatTlsHandshakeError } from '../../wire/tls-words.ts';
 
 /** Close idle connections before the other side does: etcd's peer port closes them after 5 s. */
 const idleMs = 4000;
@@ -18,7 +18,7 @@ const defaultHandshakeMs = 10_000;
  * Forwarded requests of clients that are sent at a time; further ones wait. Each takes a connection,
  * so a peer that hangs would otherwise cost this member all its descriptors.
  */
-export const forwardedMax = 128;
+export const concurrentForwardsMax = 128;
 
 /** TLS options for connections. Read for each one, since certificates may change. */
 export interface PeerDialTls {
@@ -42,7 +42,7 @@ export interface PeerClientOptions {
   readonly localAddress?: string | undefined;
 }
 
-export interface AskOptions {
+export interface PeerRequestOptions {
   readonly method: 'GET' | 'POST';
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -51,29 +51,29 @@ export interface AskOptions {
   readonly timeoutMs?: number | undefined;
   /** Longest answer, in bytes. */
   readonly bytesMax: number;
-  /** Whether this is a client's request, of which there may be any number: see `forwardedMax`. */
+  /** Whether this is a client's request, of which there may be any number: see `concurrentForwardsMax`. */
   readonly isForwarded?: boolean;
 }
 
-export interface Answer {
+export interface PeerHttpResponse {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly body: Buffer;
 }
 
-interface Forwarded {
+interface ForwardedRequest {
   send(): void;
   fail(error: Error): void;
 }
 
-type Dialled = (error: Error | null, socket?: TLSSocket) => void;
+type DialCallback = (error: Error | null, socket?: TLSSocket) => void;
 
 /**
  * A timeout that lets the event loop handle first what has already arrived. When a busy machine did
  * not run this process for a while, Node would run the timers before it reads any socket, and all
  * connections that are being opened would fail at once.
  */
-class Limit {
+class DeferredTimeout {
   readonly #timer: NodeJS.Timeout;
   #turn: NodeJS.Immediate | undefined;
 
@@ -87,7 +87,7 @@ class Limit {
   }
 }
 
-interface DialLimits {
+interface DialTimeouts {
   readonly dialMs: number;
   readonly handshakeMs: number;
 }
@@ -96,18 +96,18 @@ interface DialLimits {
  * Connects, and returns the socket only after the server was verified, so that nothing is sent to
  * an untrusted one.
  */
-function dial(how: ConnectionOptions, tls: PeerDialTls, { dialMs, handshakeMs }: DialLimits, done: Dialled): TLSSocket {
+function dial(how: ConnectionOptions, tls: PeerDialTls, { dialMs, handshakeMs }: DialTimeouts, done: DialCallback): TLSSocket {
   const raw = connect(how as NetConnectOpts);
   const socket = connectTls({ ...how, ...tls.dialOptions(), rejectUnauthorized: false, socket: raw });
   let over = false;
-  const finish: Dialled = (error, dialled) => {
+  const finish: DialCallback = (error, dialled) => {
     if (over) return;
     over = true;
     timer.cancel();
     done(error, dialled);
   };
-  const limit = (ms: number, what: string): Limit =>
-    new Limit(ms, () => socket.destroy(new Error(`dial ${how.host ?? how.path ?? ''}: ${what}`)));
+  const limit = (ms: number, what: string): DeferredTimeout =>
+    new DeferredTimeout(ms, () => socket.destroy(new Error(`dial ${how.host ?? how.path ?? ''}: ${what}`)));
   let timer = limit(dialMs, 'i/o timeout');
   raw.once('connect', () => {
     timer.cancel();
@@ -115,11 +115,11 @@ function dial(how: ConnectionOptions, tls: PeerDialTls, { dialMs, handshakeMs }:
   });
   let secret: Buffer | undefined;
   socket.on('keylog', (line: Buffer) => {
-    secret ??= secretOf(line, 'CLIENT');
+    secret ??= parseKeyLogSecret(line, 'CLIENT');
   });
   raw.on('error', (error) => socket.destroy(error));
   socket.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code?.startsWith('ERR_SSL_') === true) error.message = handshakeError(error);
+    if (error.code?.startsWith('ERR_SSL_') === true) error.message = formatTlsHandshakeError(error);
     finish(error);
   });
   socket.on('close', () => finish(new Error('EOF')));
@@ -131,7 +131,7 @@ function dial(how: ConnectionOptions, tls: PeerDialTls, { dialMs, handshakeMs }:
       return;
     }
     // Tell the other side why. Its handshake has to end first.
-    const alert = secret === undefined ? undefined : clientAlert(socket, secret);
+    const alert = secret === undefined ? undefined : buildClientTlsAlert(socket, secret);
     setImmediate(() => {
       if (alert !== undefined) raw.write(alert);
       socket.destroy();
@@ -150,11 +150,11 @@ const familyMs = 1000;
 export class PeerClient {
   readonly #options: PeerClientOptions;
   #urls: readonly string[];
-  #picked = 0;
+  #urlIndex = 0;
   readonly #plain: Agent;
   readonly #secure: TlsAgent;
   readonly #dialling = new Set<TLSSocket>();
-  readonly #forwarded = { sent: new Set<Forwarded>(), waiting: new Set<Forwarded>() };
+  readonly #forwarded = { sent: new Set<ForwardedRequest>(), waiting: new Set<ForwardedRequest>() };
 
   constructor(options: PeerClientOptions) {
     this.#options = options;
@@ -182,17 +182,17 @@ export class PeerClient {
 
   setUrls(urls: readonly string[]): void {
     this.#urls = urls;
-    this.#picked = 0;
+    this.#urlIndex = 0;
   }
 
   /** The current URL. */
   get url(): string {
-    return this.#urls[this.#picked] ?? '';
+    return this.#urls[this.#urlIndex] ?? '';
   }
 
   /** Reports that a URL failed. Switches to the next one, unless that has already happened. */
   failed(url: string): void {
-    if (url === this.url && this.#urls.length > 1) this.#picked = (this.#picked + 1) % this.#urls.length;
+    if (url === this.url && this.#urls.length > 1) this.#urlIndex = (this.#urlIndex + 1) % this.#urls.length;
   }
 
   /**
@@ -223,7 +223,7 @@ export class PeerClient {
     req.once('socket', (socket) => {
       socket.setNoDelay(true);
       if (!socket.connecting) return;
-      const timer = new Limit(dialMs, () => req.destroy(new Error(`dial ${url}: i/o timeout`)));
+      const timer = new DeferredTimeout(dialMs, () => req.destroy(new Error(`dial ${url}: i/o timeout`)));
       const done = (): void => timer.cancel();
       socket.once('connect', done);
       socket.once('close', done);
@@ -236,18 +236,18 @@ export class PeerClient {
    * to be closed, repeats a GET. The peer may have received the request before, so a repeated POST
    * could carry out a forwarded write twice.
    */
-  ask(options: AskOptions, done: (error: Error | undefined, answer: Answer | undefined) => void): { cancel(): void } {
+  ask(options: PeerRequestOptions, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void): { cancel(): void } {
     const url = this.url;
     let over = false;
     let req: ClientRequest | undefined;
-    const forwarded: Forwarded = { send: () => attempt(), fail: (error) => finish(error, undefined) };
+    const forwarded: ForwardedRequest = { send: () => attempt(), fail: (error) => finish(error, undefined) };
     const end = (): void => {
       over = true;
       timer?.cancel();
       this.#forwarded.waiting.delete(forwarded);
       if (this.#forwarded.sent.delete(forwarded)) this.#sendForwarded();
     };
-    const finish = (error: Error | undefined, answer: Answer | undefined): void => {
+    const finish = (error: Error | undefined, answer: PeerHttpResponse | undefined): void => {
       if (over) return;
       if (error !== undefined) this.failed(url);
       end();
@@ -256,7 +256,7 @@ export class PeerClient {
     const timer =
       options.timeoutMs === undefined
         ? undefined
-        : new Limit(options.timeoutMs, () => {
+        : new DeferredTimeout(options.timeoutMs, () => {
             finish(new Error(`${options.method} ${url}${options.path}: timed out`), undefined);
             req?.destroy();
           });
@@ -311,7 +311,7 @@ export class PeerClient {
   /** Sends the forwarded request that has waited longest, if the limit allows it. */
   #sendForwarded(): void {
     const { sent, waiting } = this.#forwarded;
-    if (sent.size >= forwardedMax) return;
+    if (sent.size >= concurrentForwardsMax) return;
     const [next] = waiting;
     if (next === undefined) return;
     waiting.delete(next);

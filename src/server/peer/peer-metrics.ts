@@ -1,7 +1,7 @@
 /** etcd's metrics for the network between members. */
 import { type Counter, exponentialBuckets, type MetricsRegistry } from '../../base/metrics.ts';
 import type { MemberId } from '../../raft/types.ts';
-import { idText } from '../membership/ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 
 type Labelled = ReturnType<MetricsRegistry['counters']>;
 
@@ -49,29 +49,29 @@ export class PeerMetrics {
   }
 
   received(from: MemberId, bytes: number): void {
-    this.#of(this.#receivedFrom, this.#received, from).inc(bytes);
+    this.#counterFor(this.#receivedFrom, this.#received, from).inc(bytes);
   }
   receiveFailed(from: MemberId): void {
-    this.#receivedFailures.with(idText(from)).inc();
+    this.#receivedFailures.with(formatIdAsHex(from)).inc();
   }
   sent(to: MemberId, bytes: number): void {
-    this.#of(this.#sentTo, this.#sent, to).inc(bytes);
+    this.#counterFor(this.#sentTo, this.#sent, to).inc(bytes);
   }
   sendFailed(to: MemberId): void {
-    this.#sentFailures.with(idText(to)).inc();
+    this.#sentFailures.with(formatIdAsHex(to)).inc();
   }
   active(local: MemberId, remote: MemberId, up: boolean): void {
-    this.#active.with(idText(local), idText(remote)).set(up ? 1 : 0);
-    if (!up) this.#disconnected.with(idText(local), idText(remote)).inc();
+    this.#active.with(formatIdAsHex(local), formatIdAsHex(remote)).set(up ? 1 : 0);
+    if (!up) this.#disconnected.with(formatIdAsHex(local), formatIdAsHex(remote)).inc();
   }
   roundTrip(to: MemberId, seconds: number): void {
-    this.#roundTrip.with(idText(to)).observe(seconds);
+    this.#roundTrip.with(formatIdAsHex(to)).observe(seconds);
   }
   /** Finds the counter of a member. Cached, since every message needs one. */
-  #of(known: Map<MemberId, Counter>, all: Labelled, id: MemberId): Counter {
+  #counterFor(known: Map<MemberId, Counter>, all: Labelled, id: MemberId): Counter {
     let counter = known.get(id);
     if (counter === undefined) {
-      counter = all.with(idText(id));
+      counter = all.with(formatIdAsHex(id));
       known.set(id, counter);
     }
     return counter;
@@ -105,11 +105,11 @@ class SnapshotMetrics {
   }
 
   begins(peer: MemberId): void {
-    this.#inflight.with(idText(peer)).add(1);
+    this.#inflight.with(formatIdAsHex(peer)).add(1);
   }
 
   ends(peer: MemberId, ok: boolean, seconds: number): void {
-    const id = idText(peer);
+    const id = formatIdAsHex(peer);
     this.#inflight.with(id).add(-1);
     if (!ok) {
       this.#failures.with(id).inc();

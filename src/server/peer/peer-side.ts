@@ -7,28 +7,28 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Disk, DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { MetricsRegistry } from '../../base/metrics.ts';
-import { type MemberId, type Message, noMember } from '../../raft/types.ts';
+import { type MemberId, type Message, noMemberId } from '../../raft/types.ts';
 import type { HttpHandler } from '../../wire/http.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { secondsBefore } from '../membership/dated-ids.ts';
-import { forcedOutBy } from '../membership/forced-out.ts';
+import { timestampsToAgeSeconds } from '../membership/dated-ids.ts';
+import { readForceRemovedMembers } from '../membership/forced-out.ts';
 import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Member } from '../consensus/member.ts';
 import type { Revision } from '../../store/backend.ts';
-import type { TimesTable } from '../../store/times/times-table.ts';
-import { EmptiedPeers } from './emptied-peers.ts';
-import { askingForMore, FirstMeeting, newMember, returningCandidate, returningMember, type Suspicion } from './first-meeting.ts';
-import { formerMembers } from './former-members.ts';
-import { GoneOnWithout } from './gone-on-without.ts';
-import { lacks } from './newest-write.ts';
+import type { RevisionTimesTable } from '../../store/times/times-table.ts';
+import { PeerDataLossDetector } from './emptied-peers.ts';
+import { withPeerDistrustChecks, PeerAdmission, newMemberAdmissionRule, returningCandidateVoteRule, returningMemberAdmissionRule, type PeerDistrustReason } from './first-meeting.ts';
+import { createFormerClusterGuard } from './former-members.ts';
+import { AbsenceLog } from './gone-on-without.ts';
+import { lacksPeerNewestWrite } from './newest-write.ts';
 import type { PeerDialTls } from './peer-client.ts';
 import { PeerMetrics } from './peer-metrics.ts';
-import { RemoteCluster } from './remote-cluster.ts';
-import { RemovalNotices, type Standing } from './removal-notices.ts';
-import { type PeerRoutes, peerRoutes, type PeerRoutesOptions } from './routes.ts';
-import { SplitOff } from './split-off.ts';
-import { StoreInbox, type StoreInboxOptions } from './store-inbox.ts';
+import { RemoteClusterClient } from './remote-cluster.ts';
+import { RemovalNoticeHandler, type PartitionReport } from './removal-notices.ts';
+import { type PeerRoutes, createPeerRoutes, type PeerRoutesOptions } from './routes.ts';
+import { DivergedPeers } from './split-off.ts';
+import { StoreTransferInbox, type StoreTransferInboxOptions } from './store-inbox.ts';
 import { HttpTransport } from './transport.ts';
 
 /** Connect timeout, in addition to an election timeout, ms. */
@@ -37,15 +37,15 @@ const dialBaseMs = 1000;
 const requestBaseMs = 5000;
 
 /** How often to look whether members that had split off are back, ms. */
-const backLookMs = 5000;
+const rejoinCheckIntervalMs = 5000;
 /**
  * How long such a member must be connected, ms. An etcd that is forced to go on alone connects for a moment
  * before it removes the others.
  */
-const backMs = 10_000;
+const rejoinConnectedMs = 10_000;
 
-export function remoteCluster(config: ServerConfig, clock: Clock, log: Log, tls: PeerDialTls | undefined): RemoteClusterSource {
-  return new RemoteCluster({ clock, log, dialMs: dialBaseMs + config.electionMs, tls, localAddress: memberLocalAddress(config) });
+export function createRemoteClusterClient(config: ServerConfig, clock: Clock, log: Log, tls: PeerDialTls | undefined): RemoteClusterSource {
+  return new RemoteClusterClient({ clock, log, dialMs: dialBaseMs + config.electionMs, tls, localAddress: memberLocalAddress(config) });
 }
 
 /**
@@ -74,7 +74,7 @@ noNetwork.addAddress('0.0.0.0', 'ipv4');
 noNetwork.addAddress('::', 'ipv6');
 noNetwork.addAddress('::1', 'ipv6');
 
-export interface PeerSideOptions {
+export interface PeerNetworkOptions {
   readonly config: ServerConfig;
   readonly clock: Clock;
   readonly log: Log;
@@ -89,16 +89,16 @@ export interface PeerSideOptions {
   /** See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
   readonly tls: PeerDialTls | undefined;
-  readonly times: () => TimesTable;
+  readonly times: () => RevisionTimesTable;
   readonly timesFrom: PeerRoutesOptions['timesFrom'];
-  readonly buildIndex: StoreInboxOptions['buildIndex'];
-  /** Called when a peer reports that this member was removed from the cluster; `forcedBy` as in `RemovalNotices`. */
+  readonly buildIndex: StoreTransferInboxOptions['buildIndex'];
+  /** Called when a peer reports that this member was removed from the cluster; `forcedBy` as in `RemovalNoticeHandler`. */
   readonly onRemoved: (forcedBy: MemberId) => void;
   /** Which rules of the first meeting hold for this member; undefined when none does. */
   readonly meeting: { readonly isNew: boolean; readonly onRefused: () => void } | undefined;
 }
 
-export interface PeerSide {
+export interface PeerNetwork {
   readonly transport: HttpTransport;
   readonly handler: HttpHandler;
   /** Sets the member that receives the messages. */
@@ -108,14 +108,14 @@ export interface PeerSide {
   close(): void;
 }
 
-export function peerSide(options: PeerSideOptions): PeerSide {
+export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
   const { config, clock, log, disk, memberId, clusterId, serverVersion, snapDir, databasePath, rowCopy, onRemoved, meeting } = options;
   const metrics = new PeerMetrics(options.registry);
   const { buildIndex } = options;
-  const inbox = new StoreInbox({ disk, clock, dir: snapDir, databasePath, buildIndex });
-  const splitOff = new SplitOff({ disk, log, memberDir: options.memberDir });
-  const forcedOut = forcedOutBy(disk, options.memberDir, log);
-  let goneOn: GoneOnWithout | undefined;
+  const inbox = new StoreTransferInbox({ disk, clock, dir: snapDir, databasePath, buildIndex });
+  const splitOff = new DivergedPeers({ disk, log, memberDir: options.memberDir });
+  const forcedOut = readForceRemovedMembers(disk, options.memberDir, log);
+  let goneOn: AbsenceLog | undefined;
   let backTimer: Timer | undefined;
   let storeThread: DiskThread | undefined;
   let bound: Member | undefined;
@@ -139,7 +139,7 @@ export function peerSide(options: PeerSideOptions): PeerSide {
     sendBytesPerSecond: config.snapshotSendBytesPerSecond,
     storeThread: () => (storeThread ??= disk.thread('snapshot-read')),
   });
-  const side: PeerSide = {
+  const side: PeerNetwork = {
     transport,
     onPromoted: undefined,
     handler: (request, response) => routes?.handler(request, response),
@@ -148,24 +148,24 @@ export function peerSide(options: PeerSideOptions): PeerSide {
       const members = (): readonly ClusterMember[] => member.cluster.members();
       const isConnectedWith = (id: MemberId): boolean => transport.activeSince(id) !== undefined;
       // A learner never forgets its leader.
-      const leader = (): MemberId => (member.leader === memberId || isConnectedWith(member.leader) ? member.leader : noMember);
+      const leader = (): MemberId => (member.leader === memberId || isConnectedWith(member.leader) ? member.leader : noMemberId);
       const isLed = (): boolean => {
         const voters = members().filter((m) => !m.isLearner);
         // A leader that was cut off notices that only after a while.
         const isFollowed = (): boolean => voters.filter(({ id }) => id === memberId || isConnectedWith(id)).length > voters.length / 2;
-        return leader() !== noMember && (leader() !== memberId || isFollowed());
+        return leader() !== noMemberId && (leader() !== memberId || isFollowed());
       };
-      const hasMet = transport.hasMet.bind(transport);
-      const gone = new GoneOnWithout({ disk, log, memberDir: options.memberDir, clock, memberId, members, isConnectedWith, hasMet, isLed });
+      const hasMet = transport.hasEverConnected.bind(transport);
+      const gone = new AbsenceLog({ disk, log, memberDir: options.memberDir, clock, memberId, members, isConnectedWith, hasEverConnected: hasMet, isLed });
       goneOn = gone;
-      backTimer = clock.every(backLookMs, () => splitOff.forget((id) => clock.mono() - (transport.activeSince(id) ?? Infinity) >= backMs));
-      const standing = (): Standing => ({
-        forcedOut: secondsBefore(clock.wall(), forcedOut),
+      backTimer = clock.every(rejoinCheckIntervalMs, () => splitOff.forget((id) => clock.mono() - (transport.activeSince(id) ?? Infinity) >= rejoinConnectedMs));
+      const standing = (): PartitionReport => ({
+        forcedOut: timestampsToAgeSeconds(clock.wall(), forcedOut),
         goneOnWithout: gone.secondsAgo,
         nowSeconds: clock.wall() / 1000,
       });
       const onPromoted: PeerRoutesOptions['onPromoted'] = (id, peer) => side.onPromoted?.(id, peer);
-      routes = peerRoutes({
+      routes = createPeerRoutes({
         member,
         serverVersion,
         transport,
@@ -179,32 +179,32 @@ export function peerSide(options: PeerSideOptions): PeerSide {
         timesFrom: options.timesFrom,
         inbox,
       });
-      const ask = transport.membersBy.bind(transport);
+      const ask = transport.requestMembers.bind(transport);
       const lacksWriteOf = (peer: MemberId, done: (does: boolean) => void): void =>
         transport.newestWrite(peer, member.kv.currentRev + 1, (newest) =>
-          done(newest !== undefined && lacks({ revision: member.kv.currentRev, rowCopy, times: options.times() }, newest)),
+          done(newest !== undefined && lacksPeerNewestWrite({ revision: member.kv.currentRev, rowCopy, times: options.times() }, newest)),
         );
-      const hasLeader = (): boolean => member.leader !== noMember;
-      const onDoubt = (peer: MemberId, suspicion: Suspicion | undefined): void =>
-        log.warn(doubtText(suspicion), { 'remote-peer-id': peer });
+      const hasLeader = (): boolean => member.leader !== noMemberId;
+      const onDoubt = (peer: MemberId, suspicion: PeerDistrustReason | undefined): void =>
+        log.warn(describeDistrustReason(suspicion), { 'remote-peer-id': peer });
       let step = (m: Message): void => member.step(m);
       if (meeting !== undefined) {
         const { isNew, onRefused } = meeting;
-        const askMore = askingForMore({ memberId, ask, lacksWriteOf, emptied: new EmptiedPeers({ memberId, members }) });
+        const askMore = withPeerDistrustChecks({ memberId, ask, lacksWriteOf, emptied: new PeerDataLossDetector({ memberId, members }) });
         const rules = isNew
-          ? [{ rule: newMember }]
+          ? [{ rule: newMemberAdmissionRule }]
           : [
-              { rule: returningCandidate, ask: askMore },
-              { rule: returningMember },
+              { rule: returningCandidateVoteRule, ask: askMore },
+              { rule: returningMemberAdmissionRule },
               // A leader of a former cluster may appear at any time.
-              { ...formerMembers({ memberId, members, ask }), hasLeader: () => false },
+              { ...createFormerClusterGuard({ memberId, members, ask }), hasLeader: () => false },
             ];
         for (const rule of rules) {
-          const first = new FirstMeeting({ memberId, clock, ask, hasLeader, step, onDoubt, onRefused, ...rule });
+          const first = new PeerAdmission({ memberId, clock, ask, hasLeader, step, onDoubt, onRefused, ...rule });
           step = (m) => first.step(m);
         }
       }
-      const notices = new RemovalNotices({
+      const notices = new RemovalNoticeHandler({
         memberId,
         clock,
         log,
@@ -212,16 +212,16 @@ export function peerSide(options: PeerSideOptions): PeerSide {
         members,
         splitOff,
         ownStanding: standing,
-        ledSeconds: () => gone.ledSeconds,
+        secondsWithLeader: () => gone.secondsWithLeader,
         newestTime: options.times().newestTime,
-        standingOf: (peer, done) => transport.standingOf(peer, done),
+        requestPartitionReport: (peer, done) => transport.requestPartitionReport(peer, done),
         onRemoved,
       });
       transport.bind({
         step,
         reportUnreachable: (id) => member.loop.reportUnreachable(id),
         reportSnapshot: (id, ok) => member.loop.reportSnapshot(id, ok),
-        isRemoved: (id) => member.cluster.isRemovedForGood(id),
+        isRemoved: (id) => member.cluster.isDurablyRemoved(id),
         removed: (from) => notices.received(from),
         damaged: (error) => void member.kv.damaged(error),
       });
@@ -238,7 +238,7 @@ export function peerSide(options: PeerSideOptions): PeerSide {
   return side;
 }
 
-function doubtText(suspicion: Suspicion | undefined): string {
+function describeDistrustReason(suspicion: PeerDistrustReason | undefined): string {
   switch (suspicion) {
     case 'lost its data':
       return (

@@ -9,19 +9,19 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import type { HttpResponse } from '../../wire/http.ts';
-import type { PeerLink } from '../consensus/peer-transport.ts';
-import type { OwnIdentity } from './compatibility.ts';
+import type { PeerReachability } from '../consensus/peer-transport.ts';
+import type { LocalMemberIdentity } from './compatibility.ts';
 import type { PeerClient } from './peer-client.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
 import { PeerStatus } from './peer-status.ts';
-import { Pipeline } from './pipeline.ts';
-import { Prober } from './prober.ts';
-import { StreamReader } from './stream-reader.ts';
-import { type StreamKind, streamNames, StreamWriter } from './stream-writer.ts';
+import { PeerPostPipeline } from './pipeline.ts';
+import { PeerProber } from './prober.ts';
+import { PeerStreamReader } from './stream-reader.ts';
+import { type PeerStreamKind, peerStreamLogNames, PeerStreamWriter } from './stream-writer.ts';
 
 export interface PeerOptions {
   readonly id: MemberId;
-  readonly own: OwnIdentity;
+  readonly own: LocalMemberIdentity;
   readonly client: PeerClient;
   readonly clock: Clock;
   readonly log: Log;
@@ -35,7 +35,7 @@ export interface PeerOptions {
 }
 
 /** The common interface of peers and remotes. */
-export interface Target {
+export interface RaftMessageTarget {
   readonly id: MemberId;
   readonly client: PeerClient;
   send(m: Message): void;
@@ -43,15 +43,15 @@ export interface Target {
   stop(): void;
 }
 
-export class Remote implements Target {
+export class SendOnlyPeer implements RaftMessageTarget {
   readonly id: MemberId;
   readonly client: PeerClient;
-  readonly #pipeline: Pipeline;
+  readonly #pipeline: PeerPostPipeline;
 
   constructor(options: PeerOptions) {
     this.id = options.id;
     this.client = options.client;
-    this.#pipeline = pipelineOf(options, undefined);
+    this.#pipeline = createPipeline(options, undefined);
   }
 
   send(m: Message): void {
@@ -66,15 +66,15 @@ export class Remote implements Target {
   }
 }
 
-export class Peer implements Target {
+export class Peer implements RaftMessageTarget {
   readonly id: MemberId;
   readonly client: PeerClient;
   readonly status: PeerStatus;
   readonly #options: PeerOptions;
-  readonly #writers: Readonly<Record<StreamKind, StreamWriter>>;
-  readonly #readers: readonly StreamReader[];
-  readonly #pipeline: Pipeline;
-  readonly #prober: Prober;
+  readonly #writers: Readonly<Record<PeerStreamKind, PeerStreamWriter>>;
+  readonly #readers: readonly PeerStreamReader[];
+  readonly #pipeline: PeerPostPipeline;
+  readonly #prober: PeerProber;
   #stopped = false;
 
   constructor(options: PeerOptions) {
@@ -84,10 +84,10 @@ export class Peer implements Target {
     this.client = client;
     this.status = new PeerStatus({ clock, log, local: own.memberId, id, metrics });
     this.#writers = { message: this.#writer('message'), msgapp: this.#writer('msgapp') };
-    this.#pipeline = pipelineOf(options, this.status);
+    this.#pipeline = createPipeline(options, this.status);
     this.#readers = (['message', 'msgapp'] as const).map(
       (kind) =>
-        new StreamReader({
+        new PeerStreamReader({
           kind,
           own,
           peer: id,
@@ -102,10 +102,10 @@ export class Peer implements Target {
           onRemoved: options.onRemoved,
         }),
     );
-    this.#prober = new Prober({ peer: id, client, clock, log, onRoundTrip: (s) => metrics.roundTrip(id, s) });
+    this.#prober = new PeerProber({ peer: id, client, clock, log, onRoundTrip: (s) => metrics.roundTrip(id, s) });
   }
 
-  get link(): PeerLink {
+  get link(): PeerReachability {
     return { reaches: this.#readers.every((r) => r.isOpen), isReached: Object.values(this.#writers).every((w) => w.attached) };
   }
 
@@ -113,21 +113,21 @@ export class Peer implements Target {
     const { log, own } = this.#options;
     const fields = { 'local-member-id': own.memberId, 'remote-peer-id': this.id };
     log.info('started HTTP pipelining with remote peer', fields);
-    for (const kind of Object.values(streamNames)) {
+    for (const kind of Object.values(peerStreamLogNames)) {
       log.info('started stream writer with remote peer', fields);
       log.info('started stream reader with remote peer', { 'stream-reader-type': kind, ...fields });
     }
     for (const r of this.#readers) r.start();
   }
 
-  #writer(kind: StreamKind): StreamWriter {
+  #writer(kind: PeerStreamKind): PeerStreamWriter {
     const { clock, log, own, metrics, id, writeTimeoutMs } = this.#options;
     const fields = {
-      'stream-writer-type': streamNames[kind],
+      'stream-writer-type': peerStreamLogNames[kind],
       'local-member-id': own.memberId,
       'remote-peer-id': id,
     };
-    return new StreamWriter({
+    return new PeerStreamWriter({
       kind,
       clock,
       writeTimeoutMs,
@@ -146,11 +146,11 @@ export class Peer implements Target {
     });
   }
 
-  attach(kind: StreamKind, response: HttpResponse): void {
+  attach(kind: PeerStreamKind, response: HttpResponse): void {
     this.#writers[kind].attach(response);
   }
 
-  detach(kind: StreamKind, response: HttpResponse, error: string): void {
+  detach(kind: PeerStreamKind, response: HttpResponse, error: string): void {
     this.#writers[kind].detach(response, error);
   }
 
@@ -188,7 +188,7 @@ export class Peer implements Target {
     this.#prober.stop();
     this.client.close();
     const fields = { 'local-member-id': own.memberId, 'remote-peer-id': this.id };
-    for (const kind of Object.values(streamNames)) {
+    for (const kind of Object.values(peerStreamLogNames)) {
       log.info('stopped TCP streaming connection with remote peer', { 'stream-writer-type': kind, 'remote-peer-id': this.id });
       log.info('stopped stream reader with remote peer', { 'stream-reader-type': kind, ...fields });
     }
@@ -197,9 +197,9 @@ export class Peer implements Target {
   }
 }
 
-function pipelineOf(options: PeerOptions, status: PeerStatus | undefined): Pipeline {
+function createPipeline(options: PeerOptions, status: PeerStatus | undefined): PeerPostPipeline {
   const { id, own, client, log, metrics, unreachable, onRemoved } = options;
-  return new Pipeline({
+  return new PeerPostPipeline({
     own,
     peer: id,
     client,

@@ -5,7 +5,7 @@
 import { MessageCodec } from '../../api/gen/raftpb.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
-import { type OwnIdentity, ownHeaders } from './compatibility.ts';
+import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
 import type { PeerClient } from './peer-client.ts';
 
 /** Concurrent requests to one peer. */
@@ -19,10 +19,10 @@ const queueMax = 64;
 const queueBytesMax = 64 * 1024 * 1024;
 /** Timeout of a request, ms, so that a hanging peer does not block all four. */
 const postTimeoutMs = 30_000;
-const answerBytesMax = 64 * 1024;
+const responseBytesMax = 64 * 1024;
 
-export interface PipelineOptions {
-  readonly own: OwnIdentity;
+export interface PeerPostPipelineOptions {
+  readonly own: LocalMemberIdentity;
   readonly peer: MemberId;
   readonly client: PeerClient;
   readonly log: Log;
@@ -43,14 +43,14 @@ interface Post {
   readonly isOwn: boolean;
 }
 
-export class Pipeline {
-  readonly #options: PipelineOptions;
+export class PeerPostPipeline {
+  readonly #options: PeerPostPipelineOptions;
   #queue: Post[] = [];
   #queuedBytes = 0;
   readonly #posts = new Set<{ cancel(): void }>();
   #stopped = false;
 
-  constructor(options: PipelineOptions) {
+  constructor(options: PeerPostPipelineOptions) {
     this.#options = options;
   }
 
@@ -86,10 +86,10 @@ export class Pipeline {
       {
         method: 'POST',
         path: '/raft',
-        headers: { ...ownHeaders(own), 'Content-Type': 'application/protobuf' },
+        headers: { ...peerIdentityHeaders(own), 'Content-Type': 'application/protobuf' },
         body: bytes,
         timeoutMs: postTimeoutMs,
-        bytesMax: answerBytesMax,
+        bytesMax: responseBytesMax,
       },
       (error, answer) => {
         this.#posts.delete(post);

@@ -9,18 +9,18 @@ import type { PeerClient } from './peer-client.ts';
 
 const intervalMs = 4000;
 const timeoutMs = 4000;
-const answerBytesMax = 4096;
+const responseBytesMax = 4096;
 /** A larger clock difference is logged as a warning, ms. */
 const driftMaxMs = 1000;
 /**
  * Interval between log lines about the round trip, ms; the second one while the peer is unhealthy.
  */
-const tellMs = 30_000;
-const tellUnhealthyMs = 5000;
+const logIntervalMs = 30_000;
+const unhealthyLogIntervalMs = 5000;
 /** Weight of a new measurement in the smoothed round-trip time. */
 const smoothing = 0.125;
 
-export interface ProberOptions {
+export interface PeerProberOptions {
   readonly peer: MemberId;
   readonly client: PeerClient;
   readonly clock: Clock;
@@ -28,36 +28,36 @@ export interface ProberOptions {
   readonly onRoundTrip: (seconds: number) => void;
 }
 
-export class Prober {
-  readonly #options: ProberOptions;
+export class PeerProber {
+  readonly #options: PeerProberOptions;
   readonly #timers: Timer[] = [];
-  #asking: { cancel(): void } | undefined;
+  #request: { cancel(): void } | undefined;
   #roundTripMs: number | undefined;
   #driftMs = 0;
   #error = '';
-  #toldMs: number;
+  #loggedMs: number;
 
-  constructor(options: ProberOptions) {
+  constructor(options: PeerProberOptions) {
     this.#options = options;
-    this.#toldMs = options.clock.mono();
+    this.#loggedMs = options.clock.mono();
     this.#timers.push(
       options.clock.every(intervalMs, () => this.#probe()),
-      options.clock.every(tellUnhealthyMs, () => this.#tell()),
+      options.clock.every(unhealthyLogIntervalMs, () => this.#logStatus()),
     );
   }
 
   stop(): void {
     for (const t of this.#timers) t.cancel();
-    this.#asking?.cancel();
+    this.#request?.cancel();
   }
 
   #probe(): void {
     const { clock, client } = this.#options;
-    if (this.#asking !== undefined) return;
+    if (this.#request !== undefined) return;
     const start = clock.mono();
-    this.#asking = client.ask({ method: 'GET', path: '/raft/probing', timeoutMs, bytesMax: answerBytesMax }, (error, answer) => {
-      this.#asking = undefined;
-      const now = answer?.status === 200 ? timeOf(answer.body.toString('utf8')) : undefined;
+    this.#request = client.ask({ method: 'GET', path: '/raft/probing', timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
+      this.#request = undefined;
+      const now = answer?.status === 200 ? parseProbeTime(answer.body.toString('utf8')) : undefined;
       if (error !== undefined || now === undefined) {
         this.#error = error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`;
         return;
@@ -69,7 +69,7 @@ export class Prober {
     });
   }
 
-  #tell(): void {
+  #logStatus(): void {
     const { clock, log, peer, onRoundTrip } = this.#options;
     const now = clock.mono();
     if (this.#error !== '') {
@@ -81,8 +81,8 @@ export class Prober {
       });
       return;
     }
-    if (this.#roundTripMs === undefined || now - this.#toldMs < tellMs) return;
-    this.#toldMs = now;
+    if (this.#roundTripMs === undefined || now - this.#loggedMs < logIntervalMs) return;
+    this.#loggedMs = now;
     onRoundTrip(this.#roundTripMs / 1000);
     if (Math.abs(this.#driftMs) > driftMaxMs)
       log.warn('prober found high clock drift', {
@@ -93,7 +93,7 @@ export class Prober {
   }
 }
 
-function timeOf(text: string): number | undefined {
+function parseProbeTime(text: string): number | undefined {
   const m = /"Now":\s*"([^"]+)"/.exec(text);
   const ms = m === null ? Number.NaN : Date.parse((m[1] as string).replace(/(\.\d{3})\d+/, '$1'));
   return Number.isNaN(ms) ? undefined : ms;

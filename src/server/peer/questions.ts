@@ -3,26 +3,26 @@ import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etc
 import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/leasepb.ts';
 import { Code, errors, type Status } from '../../api/status.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { LeaseInfo, MemberDone } from '../consensus/facade.ts';
-import type { PeerHash, PeerVersion } from '../consensus/peer-transport.ts';
+import type { LeaseInfo, MemberChangeCallback } from '../consensus/facade.ts';
+import type { PeerKvHash, PeerVersion } from '../consensus/peer-transport.ts';
 import { type ClusterMember } from '../membership/cluster.ts';
-import { datedIdsIn } from '../membership/dated-ids.ts';
-import { idText } from '../membership/ids.ts';
+import { parseMemberAgesHeader } from '../membership/dated-ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 import { decodeMembers } from '../membership/member-json.ts';
 import type { Revision } from '../../store/backend.ts';
-import { type OwnIdentity, ownHeaders } from './compatibility.ts';
-import { timesBytesMax } from '../../store/times/times-file.ts';
-import type { Answer, AskOptions, PeerClient } from './peer-client.ts';
-import type { Standing } from './removal-notices.ts';
-import { type HeldFiles, jsonBytesMax, parseHeld, storePath } from './store-format.ts';
+import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
+import { timesFileBytesMax } from '../../store/times/times-file.ts';
+import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from './peer-client.ts';
+import type { PartitionReport } from './removal-notices.ts';
+import { type PeerStoreInventory, storeTransferJsonBytesMax, parsePeerStoreInventory, storeTransferUrlPath } from './store-format.ts';
 
 /** The path at which a member reports its own id. etcd does not have it. */
-export const ownIdPath = '/members/own-id';
-/** In that answer: what the member says about others (`Standing`). */
-export const forcedOutHeader = 'x-forced-out';
-export const goneOnWithoutHeader = 'x-gone-on-without';
+export const memberIdUrlPath = '/members/own-id';
+/** In that answer: what the member says about others (`PartitionReport`). */
+export const forceRemovedHeader = 'x-forced-out';
+export const absenceLogHeader = 'x-gone-on-without';
 /** The path at which a member reports the hash of a revision, and its newest revision. */
-export const hashPath = '/members/hashkv';
+export const hashKvUrlPath = '/members/hashkv';
 /** Asks for the newest revision alone: no row is hashed up to a negative one. An etcd reads all rows. */
 const newestRevisionOnly = -1;
 /**
@@ -38,14 +38,14 @@ const notReady = 'can only promote a learner member which is in sync with leader
 const notLearner = 'can only promote a learner member';
 
 /** @param done  receives the error when there is no version */
-export function askVersion(client: PeerClient, timeoutMs: number, done: (version: PeerVersion | undefined, error: string) => void): void {
+export function fetchPeerVersion(client: PeerClient, timeoutMs: number, done: (version: PeerVersion | undefined, error: string) => void): void {
   client.ask({ method: 'GET', path: '/version', timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
-    const version = answer?.status === 200 ? versionOf(answer.body.toString('utf8')) : undefined;
+    const version = answer?.status === 200 ? parsePeerVersion(answer.body.toString('utf8')) : undefined;
     done(version, error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`);
   });
 }
 
-export function versionOf(text: string): PeerVersion | undefined {
+export function parsePeerVersion(text: string): PeerVersion | undefined {
   try {
     const o = JSON.parse(text) as { etcdserver?: unknown; etcdcluster?: unknown };
     return typeof o.etcdserver === 'string' && typeof o.etcdcluster === 'string'
@@ -57,29 +57,29 @@ export function versionOf(text: string): PeerVersion | undefined {
 }
 
 /** Asks a member for the members that it knows. */
-export function askMembers(client: PeerClient, timeoutMs: number, done: (members: readonly ClusterMember[] | undefined) => void): void {
+export function fetchPeerMembers(client: PeerClient, timeoutMs: number, done: (members: readonly ClusterMember[] | undefined) => void): void {
   client.ask({ method: 'GET', path: '/members', timeoutMs, bytesMax: smallBytesMax }, (_error, answer) =>
-    done(answer?.status === 200 ? membersOf(answer.body.toString('utf8')) : undefined),
+    done(answer?.status === 200 ? parseMembersResponse(answer.body.toString('utf8')) : undefined),
   );
 }
 
 /** Asks a member what it says about others. An etcd does not tell. */
-export function askStanding(client: PeerClient, timeoutMs: number, done: (standing: Standing | undefined) => void): void {
-  client.ask({ method: 'GET', path: ownIdPath, timeoutMs, bytesMax: smallBytesMax }, (_error, answer) => {
+export function fetchPartitionReport(client: PeerClient, timeoutMs: number, done: (standing: PartitionReport | undefined) => void): void {
+  client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs, bytesMax: smallBytesMax }, (_error, answer) => {
     if (answer?.status !== 200) return done(undefined);
-    const { date = '', [forcedOutHeader]: forcedOut, [goneOnWithoutHeader]: goneOnWithout } = answer.headers;
-    done({ forcedOut: datedIdsIn(forcedOut), goneOnWithout: datedIdsIn(goneOnWithout), nowSeconds: Date.parse(date) / 1000 });
+    const { date = '', [forceRemovedHeader]: forcedOut, [absenceLogHeader]: goneOnWithout } = answer.headers;
+    done({ forcedOut: parseMemberAgesHeader(forcedOut), goneOnWithout: parseMemberAgesHeader(goneOnWithout), nowSeconds: Date.parse(date) / 1000 });
   });
 }
 
-interface HashQuestion {
+interface PeerHashRequest {
   readonly rev: number;
   readonly clusterId: bigint;
   readonly timeoutMs: number;
 }
 
-export function askHash(client: PeerClient, options: HashQuestion, done: (hash: PeerHash | undefined) => void): void {
-  hashAnswer(client, options, (answer) => done(answer?.status === 200 ? hashOf(answer.body.toString('utf8')) : undefined));
+export function fetchPeerHashKv(client: PeerClient, options: PeerHashRequest, done: (hash: PeerKvHash | undefined) => void): void {
+  requestHashKv(client, options, (answer) => done(answer?.status === 200 ? parsePeerHash(answer.body.toString('utf8')) : undefined));
 }
 
 /**
@@ -88,19 +88,19 @@ export function askHash(client: PeerClient, options: HashQuestion, done: (hash: 
  *
  * @param readTimeoutMs  how long an etcd may read its rows
  */
-export function askRevision(
+export function fetchPeerRevision(
   client: PeerClient,
-  { from, readTimeoutMs, ...options }: Omit<HashQuestion, 'rev'> & { readonly from: number; readonly readTimeoutMs?: number },
+  { from, readTimeoutMs, ...options }: Omit<PeerHashRequest, 'rev'> & { readonly from: number; readonly readTimeoutMs?: number },
   done: (revision: number | undefined) => void,
 ): void {
   const reading = { ...options, timeoutMs: readTimeoutMs ?? options.timeoutMs };
-  const askNewest = (asked: typeof options): void => askHash(client, { ...asked, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
-  client.ask({ method: 'GET', path: ownIdPath, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
+  const askNewest = (asked: typeof options): void => fetchPeerHashKv(client, { ...asked, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
+  client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
     if (error !== undefined || answer === undefined) return done(undefined);
     if (answer.status !== 404) return askNewest(options);
-    hashAnswer(client, { ...reading, rev: from }, (found) => {
+    requestHashKv(client, { ...reading, rev: from }, (found) => {
       const text = found?.body.toString('utf8') ?? '';
-      if (found?.status === 200) done(hashOf(text)?.revision);
+      if (found?.status === 200) done(parsePeerHash(text)?.revision);
       else if (text.includes('future revision')) done(from - 1);
       else if (text.includes('compacted')) askNewest(reading);
       else done(undefined);
@@ -108,11 +108,11 @@ export function askRevision(
   });
 }
 
-function hashAnswer(client: PeerClient, options: HashQuestion, done: (answer: Answer | undefined) => void): void {
-  const ask: AskOptions = {
+function requestHashKv(client: PeerClient, options: PeerHashRequest, done: (answer: PeerHttpResponse | undefined) => void): void {
+  const ask: PeerRequestOptions = {
     method: 'GET',
-    path: hashPath,
-    headers: { 'Content-Type': 'application/json', 'X-Etcd-Cluster-ID': idText(options.clusterId) },
+    path: hashKvUrlPath,
+    headers: { 'Content-Type': 'application/json', 'X-Etcd-Cluster-ID': formatIdAsHex(options.clusterId) },
     body: JSON.stringify({ revision: options.rev }),
     timeoutMs: options.timeoutMs,
     bytesMax: smallBytesMax,
@@ -120,7 +120,7 @@ function hashAnswer(client: PeerClient, options: HashQuestion, done: (answer: An
   client.ask(ask, (_error, answer) => done(answer));
 }
 
-function hashOf(text: string): PeerHash | undefined {
+function parsePeerHash(text: string): PeerKvHash | undefined {
   try {
     const o = JSON.parse(text) as { header?: { revision?: number }; hash?: number; compact_revision?: number; hash_revision?: number };
     return {
@@ -138,30 +138,30 @@ function hashOf(text: string): PeerHash | undefined {
  * @param done  gets false when the member has no such row, and undefined when it does not answer or
  * is still starting
  */
-export function askRow(
+export function fetchPeerRow(
   client: PeerClient,
-  options: { readonly own: OwnIdentity; readonly revision: Revision; readonly timeoutMs: number },
+  options: { readonly own: LocalMemberIdentity; readonly revision: Revision; readonly timeoutMs: number },
   done: (copy: Buffer | false | undefined) => void,
 ): void {
   const { own, revision, timeoutMs } = options;
   const path = `/members/row?main=${revision.main}&sub=${revision.sub}`;
-  client.ask({ method: 'GET', path, headers: ownHeaders(own), timeoutMs, bytesMax: rowBytesMax }, (_error, answer) => {
+  client.ask({ method: 'GET', path, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: rowBytesMax }, (_error, answer) => {
     done(answer?.status === 200 ? answer.body : answer?.status === 404 ? false : undefined);
   });
 }
 
 /** Asks when revisions were written. See `PeerTransport.revisionTimes`. */
-export function askRevisionTimes(
+export function fetchPeerRevisionTimes(
   client: PeerClient,
   options: { readonly from: number; readonly clusterId: bigint; readonly timeoutMs: number },
   done: (times: Buffer | 'unknown' | undefined) => void,
 ): void {
-  const ask: AskOptions = {
+  const ask: PeerRequestOptions = {
     method: 'GET',
     path: `/members/revision-times?from=${options.from}`,
-    headers: { 'X-Etcd-Cluster-ID': idText(options.clusterId) },
+    headers: { 'X-Etcd-Cluster-ID': formatIdAsHex(options.clusterId) },
     timeoutMs: options.timeoutMs,
-    bytesMax: timesBytesMax,
+    bytesMax: timesFileBytesMax,
   };
   client.ask(ask, (_error, answer) => done(answer?.status === 200 ? answer.body : answer?.status === 404 ? 'unknown' : undefined));
 }
@@ -170,19 +170,19 @@ export function askRevisionTimes(
  * Asks a member what it has of a store that it receives as files. `unknown`: it cannot receive
  * stores as files, like etcd and older releases. Undefined: no answer.
  */
-export function askHeldFiles(
+export function fetchPeerStoreInventory(
   client: PeerClient,
-  options: { readonly own: OwnIdentity; readonly timeoutMs: number },
-  done: (held: HeldFiles | 'unknown' | undefined) => void,
+  options: { readonly own: LocalMemberIdentity; readonly timeoutMs: number },
+  done: (held: PeerStoreInventory | 'unknown' | undefined) => void,
 ): void {
   const { own, timeoutMs } = options;
-  client.ask({ method: 'GET', path: storePath, headers: ownHeaders(own), timeoutMs, bytesMax: jsonBytesMax }, (_error, answer) => {
+  client.ask({ method: 'GET', path: storeTransferUrlPath, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: storeTransferJsonBytesMax }, (_error, answer) => {
     if (answer === undefined) done(undefined);
-    else done((answer.status === 200 ? parseHeld(answer.body.toString('utf8')) : undefined) ?? 'unknown');
+    else done((answer.status === 200 ? parsePeerStoreInventory(answer.body.toString('utf8')) : undefined) ?? 'unknown');
   });
 }
 
-export function askRenewal(
+export function forwardLeaseRenew(
   client: PeerClient,
   options: { readonly id: bigint; readonly timeoutMs: number },
   done: (error: Status | undefined, ttl: number) => void,
@@ -204,14 +204,14 @@ export function askRenewal(
   );
 }
 
-export function askTimeToLive(
+export function forwardLeaseTimeToLive(
   client: PeerClient,
   options: { readonly id: bigint; readonly withKeys: boolean; readonly timeoutMs: number },
   done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
 ): void {
   const body = LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: options.id, keys: options.withKeys } });
   const headers = { 'Content-Type': 'application/protobuf' };
-  const ask: AskOptions = {
+  const ask: PeerRequestOptions = {
     method: 'POST',
     path: '/leases/internal',
     headers,
@@ -247,13 +247,13 @@ function leaseError(answer: { readonly status: number } | undefined): Status | u
   }
 }
 
-export function askPromotion(client: PeerClient, options: { readonly id: MemberId; readonly timeoutMs: number }, done: MemberDone): void {
+export function forwardMemberPromote(client: PeerClient, options: { readonly id: MemberId; readonly timeoutMs: number }, done: MemberChangeCallback): void {
   const path = `/members/promote/${BigInt.asUintN(64, options.id)}`;
   client.ask({ method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true }, (error, answer) => {
     const text = answer?.body.toString('utf8').trim() ?? '';
     switch (answer?.status) {
       case 200: {
-        const members = membersOf(text);
+        const members = parseMembersResponse(text);
         if (members === undefined) return done(errors.timeout, undefined);
         return done(undefined, { member: members.find((m) => m.id === options.id), members });
       }
@@ -274,7 +274,7 @@ export function askPromotion(client: PeerClient, options: { readonly id: MemberI
 }
 
 /** Parses the list from `/members`. */
-export function membersOf(text: string): ClusterMember[] | undefined {
+export function parseMembersResponse(text: string): ClusterMember[] | undefined {
   try {
     return decodeMembers(text);
   } catch {

@@ -1,15 +1,15 @@
 /** Queries a running cluster on behalf of a member that is not part of it yet. */
-import { type MemberIdentity, type RemoteClusterSource, type RemoteClusterView, startingText } from '../membership/remote-cluster.ts';
+import { type MemberIdentity, type RemoteClusterSource, type RemoteClusterView, peerStartingMessage } from '../membership/remote-cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import { parseId } from './compatibility.ts';
-import { type Answer, PeerClient, type PeerDialTls } from './peer-client.ts';
-import { membersOf, ownIdPath, versionOf } from './questions.ts';
-import { peerLookup } from './resolve.ts';
+import { parseHexMemberId } from './compatibility.ts';
+import { type PeerHttpResponse, PeerClient, type PeerDialTls } from './peer-client.ts';
+import { parseMembersResponse, memberIdUrlPath, parsePeerVersion } from './questions.ts';
+import { createPeerDnsLookup } from './resolve.ts';
 
-const answerBytesMax = 4 * 1024 * 1024;
+const responseBytesMax = 4 * 1024 * 1024;
 
-export interface RemoteClusterOptions {
+export interface RemoteClusterClientOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly dialMs: number;
@@ -18,10 +18,10 @@ export interface RemoteClusterOptions {
   readonly localAddress?: string | undefined;
 }
 
-export class RemoteCluster implements RemoteClusterSource {
-  readonly #options: RemoteClusterOptions;
+export class RemoteClusterClient implements RemoteClusterSource {
+  readonly #options: RemoteClusterClientOptions;
 
-  constructor(options: RemoteClusterOptions) {
+  constructor(options: RemoteClusterClientOptions) {
     this.#options = options;
   }
 
@@ -32,8 +32,8 @@ export class RemoteCluster implements RemoteClusterSource {
     for (const url of urls) {
       const answer = await this.#get(url, '/members', timeoutMs, isExpected);
       if (answer === undefined) continue;
-      const clusterId = clusterOf(answer);
-      const members = membersOf(answer.body.toString('utf8'));
+      const clusterId = parseClusterIdHeader(answer);
+      const members = parseMembersResponse(answer.body.toString('utf8'));
       if (clusterId === undefined || members === undefined) {
         this.#options.log.warn('failed to read the members of a peer', { address: `${url}/members` });
         continue;
@@ -48,7 +48,7 @@ export class RemoteCluster implements RemoteClusterSource {
   async version(urls: readonly string[], timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string } | undefined> {
     for (const url of urls) {
       const answer = await this.#get(url, '/version', timeoutMs);
-      const version = answer === undefined ? undefined : versionOf(answer.body.toString('utf8'));
+      const version = answer === undefined ? undefined : parsePeerVersion(answer.body.toString('utf8'));
       if (version !== undefined) return version;
     }
     return undefined;
@@ -67,17 +67,17 @@ export class RemoteCluster implements RemoteClusterSource {
     return (await this.version([url], timeoutMs))?.cluster !== 'not_decided';
   }
 
-  async whereRuns({ memberId, clusterId }: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
-    const answers = await Promise.all(urls.map((url) => this.#get(url, ownIdPath, timeoutMs, true)));
+  async findRunningUrl({ memberId, clusterId }: MemberIdentity, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
+    const answers = await Promise.all(urls.map((url) => this.#get(url, memberIdUrlPath, timeoutMs, true)));
     return urls.find((_, i) => {
       const answer = answers[i];
-      return answer !== undefined && clusterOf(answer) === clusterId && parseId(answer.body.toString('utf8').trim()) === memberId;
+      return answer !== undefined && parseClusterIdHeader(answer) === clusterId && parseHexMemberId(answer.body.toString('utf8').trim()) === memberId;
     });
   }
 
-  async startsAt(urls: readonly string[], timeoutMs: number): Promise<boolean> {
-    const answers = await Promise.all(urls.map((url) => this.#ask(url, ownIdPath, timeoutMs)));
-    return answers.some(({ answer }) => answer?.status === 503 && answer.body.toString('utf8') === startingText);
+  async isStartingAt(urls: readonly string[], timeoutMs: number): Promise<boolean> {
+    const answers = await Promise.all(urls.map((url) => this.#request(url, memberIdUrlPath, timeoutMs)));
+    return answers.some(({ answer }) => answer?.status === 503 && answer.body.toString('utf8') === peerStartingMessage);
   }
 
   async serves(clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
@@ -85,23 +85,23 @@ export class RemoteCluster implements RemoteClusterSource {
     const answers = await Promise.all(urls.map((url) => this.#get(url, '/downgrade/enabled', timeoutMs, true)));
     return urls.find((_, i) => {
       const answer = answers[i];
-      return answer !== undefined && clusterOf(answer) === clusterId;
+      return answer !== undefined && parseClusterIdHeader(answer) === clusterId;
     });
   }
 
-  async #get(url: string, path: string, timeoutMs: number, isExpected = false): Promise<Answer | undefined> {
-    const { error, answer } = await this.#ask(url, path, timeoutMs);
+  async #get(url: string, path: string, timeoutMs: number, isExpected = false): Promise<PeerHttpResponse | undefined> {
+    const { error, answer } = await this.#request(url, path, timeoutMs);
     if (answer?.status === 200) return answer;
     const fields = { address: `${url}${path}`, error: error?.message ?? `status ${answer?.status ?? 0}` };
     this.#options.log[isExpected ? 'debug' : 'warn']("failed to get a peer's answer", fields);
     return undefined;
   }
 
-  #ask(url: string, path: string, timeoutMs: number): Promise<{ readonly error: Error | undefined; readonly answer: Answer | undefined }> {
+  #request(url: string, path: string, timeoutMs: number): Promise<{ readonly error: Error | undefined; readonly answer: PeerHttpResponse | undefined }> {
     const { clock, dialMs, tls, localAddress } = this.#options;
-    const client = new PeerClient({ urls: [url], dialMs, lookup: peerLookup(() => clock.mono()), tls, localAddress });
+    const client = new PeerClient({ urls: [url], dialMs, lookup: createPeerDnsLookup(() => clock.mono()), tls, localAddress });
     return new Promise((resolve) => {
-      client.ask({ method: 'GET', path, timeoutMs, bytesMax: answerBytesMax }, (error, answer) => {
+      client.ask({ method: 'GET', path, timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
         client.close();
         resolve({ error, answer });
       });
@@ -109,7 +109,7 @@ export class RemoteCluster implements RemoteClusterSource {
   }
 }
 
-function clusterOf({ headers }: Answer): bigint | undefined {
+function parseClusterIdHeader({ headers }: PeerHttpResponse): bigint | undefined {
   const header = headers['x-etcd-cluster-id'];
-  return parseId(typeof header === 'string' ? header : '');
+  return parseHexMemberId(typeof header === 'string' ? header : '');
 }

@@ -28,11 +28,11 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import { type MemberId, noMember } from '../../raft/types.ts';
+import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import type { DatedIds } from '../membership/dated-ids.ts';
-import { saveSeconds, startMs } from './gone-on-without.ts';
-import type { SplitOff } from './split-off.ts';
+import type { MemberTimestamps } from '../membership/dated-ids.ts';
+import { absenceLogSaveSeconds, absenceStartupGraceMs } from './gone-on-without.ts';
+import type { DivergedPeers } from './split-off.ts';
 
 /**
  * How long to wait for a leader, ms, when only a minority says that this member was removed: the
@@ -40,59 +40,59 @@ import type { SplitOff } from './split-off.ts';
  */
 const leaderlessMs = 30_000;
 /** The same when the cluster has gone on without that minority: the others may have to repair a machine, or read a large store. */
-const doubtfulMs = 10 * 60_000;
+const suspectNoticeWaitMs = 10 * 60_000;
 /**
  * How long this member must be connected to a leader while a peer sends notices, ms, to prove them
  * wrong. A leader disconnects a member that was removed as soon as it has applied that.
  */
-const wrongMs = 10_000;
+const disproveNoticeMs = 10_000;
 /**
  * Times that are apart by up to this do not show which of two events was later, seconds: clocks are
  * corrected, and a member that is killed has not saved its last time.
  */
-const slackSeconds = saveSeconds + 5;
+const slackSeconds = absenceLogSaveSeconds + 5;
 
 /** What a member says about others. Times are in seconds before now. */
-export interface Standing {
+export interface PartitionReport {
   /** Members that it removed when it was forced to go on alone. */
-  readonly forcedOut: DatedIds;
+  readonly forcedOut: MemberTimestamps;
   /** Members without which its cluster had a leader. */
-  readonly goneOnWithout: DatedIds;
+  readonly goneOnWithout: MemberTimestamps;
   /** The time by its clock, in seconds since 1970; NaN if unknown. */
   readonly nowSeconds: number;
 }
 
 /** A time, in seconds before now and in seconds since 1970. */
-interface Moment {
+interface EventTime {
   readonly ago: number;
   readonly at: number;
 }
 
-export interface RemovalNoticesOptions {
+export interface RemovalNoticeHandlerOptions {
   readonly memberId: MemberId;
   readonly clock: Pick<Clock, 'mono'>;
   readonly log: Log;
-  /** The leader to which this member is connected, or `noMember`. */
+  /** The leader to which this member is connected, or `noMemberId`. */
   readonly leader: () => MemberId;
   /** The members in this member's store; may be empty. */
   readonly members: () => readonly ClusterMember[];
-  readonly splitOff: Pick<SplitOff, 'has' | 'add'>;
-  readonly ownStanding: () => Standing;
+  readonly splitOff: Pick<DivergedPeers, 'has' | 'add'>;
+  readonly ownStanding: () => PartitionReport;
   /** For how long this member has had a leader since it started, seconds. */
-  readonly ledSeconds: () => number;
+  readonly secondsWithLeader: () => number;
   /** Time of the newest write that this member had when it started, s since 1970; 0 if unknown. */
   readonly newestTime: number;
   /** `done` gets undefined without an answer, or from an etcd. */
-  readonly standingOf: (peer: MemberId, done: (standing: Standing | undefined) => void) => void;
+  readonly requestPartitionReport: (peer: MemberId, done: (standing: PartitionReport | undefined) => void) => void;
   /**
    * Called when this member must stop. `forcedBy`: the member that removed it when it was forced to go
-   * on alone; `noMember` if nobody says so: that member may be down, or replaced.
+   * on alone; `noMemberId` if nobody says so: that member may be down, or replaced.
    */
   readonly onRemoved: (forcedBy: MemberId) => void;
 }
 
-export class RemovalNotices {
-  readonly #options: RemovalNoticesOptions;
+export class RemovalNoticeHandler {
+  readonly #options: RemovalNoticeHandlerOptions;
   /** Peers whose notice was ignored, so that each is logged once. */
   readonly #ignored = new Set<MemberId>();
   /** Since when notices of a peer arrive while a leader is known, monotonic ms. */
@@ -100,12 +100,12 @@ export class RemovalNotices {
   /** Peers that have sent a notice since no leader is known. */
   readonly #senders = new Set<MemberId>();
   /** Peers without which the cluster has gone on, and that do not tell whether they were forced. */
-  readonly #doubtful = new Set<MemberId>();
+  readonly #suspect = new Set<MemberId>();
   #isAsking = false;
   readonly #startedMs: number;
   #sinceMs = 0;
 
-  constructor(options: RemovalNoticesOptions) {
+  constructor(options: RemovalNoticeHandlerOptions) {
     this.#options = options;
     this.#startedMs = options.clock.mono();
   }
@@ -115,10 +115,10 @@ export class RemovalNotices {
     const { clock, leader, splitOff } = this.#options;
     if (splitOff.has(from)) return;
     const nowMs = clock.mono();
-    const isYoung = nowMs - this.#startedMs < startMs;
-    if (isYoung && !this.#doubtful.has(from)) return this.#judge(from);
+    const isYoung = nowMs - this.#startedMs < absenceStartupGraceMs;
+    if (isYoung && !this.#suspect.has(from)) return this.#evaluateNotice(from);
     const known = leader();
-    if (known !== noMember && known !== from) {
+    if (known !== noMemberId && known !== from) {
       this.#senders.clear();
       this.#ignore(from, nowMs);
       return;
@@ -126,12 +126,12 @@ export class RemovalNotices {
     this.#wrongSince.clear();
     if (this.#senders.size === 0) this.#sinceMs = nowMs;
     this.#senders.add(from);
-    const waitMs = this.#doubtful.has(from) ? doubtfulMs : leaderlessMs;
-    if (this.#senders.size >= this.#needed() || nowMs - this.#sinceMs >= waitMs) this.#judge(from);
+    const waitMs = this.#suspect.has(from) ? suspectNoticeWaitMs : leaderlessMs;
+    if (this.#senders.size >= this.#noticesNeeded() || nowMs - this.#sinceMs >= waitMs) this.#evaluateNotice(from);
   }
 
   /** How many members must agree when there is no leader. */
-  #needed(): number {
+  #noticesNeeded(): number {
     const { members, memberId } = this.#options;
     const voters = members().filter((m) => !m.isLearner);
     const others = voters.filter((m) => m.id !== memberId).length;
@@ -139,31 +139,31 @@ export class RemovalNotices {
   }
 
   /** Stops this member, unless the peer was forced to go on alone while the cluster went on, or may have been. */
-  #judge(from: MemberId): void {
+  #evaluateNotice(from: MemberId): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
-    const { memberId, members, ownStanding, standingOf, onRemoved } = this.#options;
+    const { memberId, members, ownStanding, requestPartitionReport: standingOf, onRemoved } = this.#options;
     const others = members().filter((m) => m.id !== memberId && m.id !== from);
     const asked = [from, ...others.map((m) => m.id)];
     const standings = new Map([[memberId, ownStanding()]]);
-    const ledWithout = (id: MemberId): Moment[] =>
-      [...standings.values()].flatMap((standing) => momentIn(standing, standing.goneOnWithout.get(id)) ?? []);
-    const forcedAt = (id: MemberId): Moment | undefined => momentIn(standings.get(id), standings.get(id)?.forcedOut.get(memberId));
+    const ledWithout = (id: MemberId): EventTime[] =>
+      [...standings.values()].flatMap((standing) => eventTimeFromReport(standing, standing.goneOnWithout.get(id)) ?? []);
+    const forcedAt = (id: MemberId): EventTime | undefined => eventTimeFromReport(standings.get(id), standings.get(id)?.forcedOut.get(memberId));
     const isSplitOff = (id: MemberId): boolean => {
       const forced = forcedAt(id);
-      return forced !== undefined && this.#hasGoneOnSince(forced, ledWithout(id));
+      return forced !== undefined && this.#hadLeaderSince(forced, ledWithout(id));
     };
     let left = asked.length;
     const answered = (): void => {
       if (--left > 0) return;
       this.#isAsking = false;
-      if (isSplitOff(from)) return this.#hasSplitOff(from);
+      if (isSplitOff(from)) return this.#markDiverged(from);
       // Members that have joined the forced one since say the same, and may be the first to be heard: at
       // the address of a former member, this one takes them for that.
       const forcedBy = asked.find((id) => forcedAt(id) !== undefined && !isSplitOff(id));
       if (forcedBy !== undefined) return onRemoved(forcedBy);
-      if (ledWithout(from).length === 0 || this.#doubtful.has(from)) return onRemoved(noMember);
-      this.#doubtful.add(from);
+      if (ledWithout(from).length === 0 || this.#suspect.has(from)) return onRemoved(noMemberId);
+      this.#suspect.add(from);
     };
     for (const id of asked)
       standingOf(id, (standing) => {
@@ -173,8 +173,8 @@ export class RemovalNotices {
   }
 
   /** @param lastLed  when members last had a leader without the forced one */
-  #hasGoneOnSince(forced: Moment, lastLed: readonly Moment[]): boolean {
-    const { ledSeconds, newestTime, ownStanding } = this.#options;
+  #hadLeaderSince(forced: EventTime, lastLed: readonly EventTime[]): boolean {
+    const { secondsWithLeader: ledSeconds, newestTime, ownStanding } = this.#options;
     if (lastLed.some(({ ago, at }) => ago <= forced.ago + slackSeconds || at + slackSeconds >= forced.at)) return true;
     // There may be no note: the disk was full, or an older release ran here.
     const wroteAgo = ownStanding().nowSeconds - newestTime;
@@ -184,11 +184,11 @@ export class RemovalNotices {
   #ignore(from: MemberId, nowMs: number): void {
     const since = this.#wrongSince.get(from);
     if (since === undefined) this.#wrongSince.set(from, nowMs);
-    else if (nowMs - since >= wrongMs) this.#options.splitOff.add(from);
+    else if (nowMs - since >= disproveNoticeMs) this.#options.splitOff.add(from);
     this.#warn(from);
   }
 
-  #hasSplitOff(from: MemberId): void {
+  #markDiverged(from: MemberId): void {
     this.#senders.delete(from);
     this.#options.splitOff.add(from);
     this.#warn(from);
@@ -206,5 +206,5 @@ export class RemovalNotices {
   }
 }
 
-const momentIn = (standing: Standing | undefined, ago: number | undefined): Moment | undefined =>
+const eventTimeFromReport = (standing: PartitionReport | undefined, ago: number | undefined): EventTime | undefined =>
   standing === undefined || ago === undefined ? undefined : { ago, at: standing.nowSeconds - ago };

@@ -8,10 +8,10 @@ import { Resolver } from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import { hostname } from 'node:os';
-import { candidates, parseResolvConf, type ResolvConf } from '../../base/resolv-conf.ts';
-import { hostsAddresses } from '../../wire/hosts-file.ts';
+import { dnsSearchNames, parseResolvConf, type ResolvConf } from '../../base/resolv-conf.ts';
+import { lookupInHostsFile } from '../../wire/hosts-file.ts';
 
-export { candidates, parseResolvConf };
+export { dnsSearchNames, parseResolvConf };
 
 /**
  * Timeout of the first question to a name server, ms, and the number of questions; later ones wait
@@ -31,13 +31,13 @@ const cachedMs = 5000;
 /** Maximum number of cached names. A cluster needs as many as it has members. */
 const cachedMax = 256;
 
-interface Found {
+interface LookupResult {
   readonly addresses: readonly string[];
   /** The error, if there are no addresses for another reason than that the name does not exist. */
   readonly fault?: string | undefined;
 }
 
-export interface ResolverFiles {
+export interface DnsConfigPaths {
   readonly hosts?: string;
   readonly resolv?: string;
 }
@@ -46,18 +46,18 @@ export interface ResolverFiles {
  * A `lookup` function for `net.connect` and `http.request`. With `all`, returns addresses of both
  * families, IPv4 first.
  */
-export function peerLookup(nowMs: () => number, { hosts = '/etc/hosts', resolv = '/etc/resolv.conf' }: ResolverFiles = {}): LookupFunction {
+export function createPeerDnsLookup(nowMs: () => number, { hosts = '/etc/hosts', resolv = '/etc/resolv.conf' }: DnsConfigPaths = {}): LookupFunction {
   const cache = new Map<string, { readonly addresses: readonly string[]; readonly untilMs: number }>();
-  const asked = new Map<string, ((found: Found) => void)[]>();
+  const asked = new Map<string, ((found: LookupResult) => void)[]>();
   const dns = new SystemDns(resolv);
-  const find = (name: string, done: (found: Found) => void): void => {
+  const find = (name: string, done: (found: LookupResult) => void): void => {
     const cached = cache.get(name);
     if (cached !== undefined && cached.untilMs > nowMs()) return done(cached);
-    const keep = (found: Found): void => {
+    const keep = (found: LookupResult): void => {
       if (cache.size >= cachedMax) cache.clear();
       if (found.addresses.length > 0) cache.set(name, { addresses: found.addresses, untilMs: nowMs() + cachedMs });
     };
-    const listed = hostsAddresses(name, hosts);
+    const listed = lookupInHostsFile(name, hosts);
     if (listed.length > 0) {
       keep({ addresses: listed });
       return done({ addresses: listed });
@@ -101,15 +101,15 @@ class SystemDns {
     this.#resolver = new Resolver({ timeout: dnsTimeoutMs, tries: dnsTries });
   }
 
-  find(name: string, done: (found: Found) => void): void {
+  find(name: string, done: (found: LookupResult) => void): void {
     this.#refresh();
     const resolver = this.#resolver;
-    const names = candidates(name, this.#conf);
+    const names = dnsSearchNames(name, this.#conf);
     let fault: string | undefined;
     const next = (i: number): void => {
       const candidate = names[i];
       if (candidate === undefined) return done({ addresses: [], fault });
-      addressesOf(resolver, candidate, (found) => {
+      resolveAddresses(resolver, candidate, (found) => {
         if (found.addresses.length > 0) return done(found);
         fault ??= found.fault;
         next(i + 1);
@@ -139,7 +139,7 @@ class SystemDns {
 }
 
 /** Queries both address families at once. */
-function addressesOf(resolver: Resolver, name: string, done: (found: Found) => void): void {
+function resolveAddresses(resolver: Resolver, name: string, done: (found: LookupResult) => void): void {
   let four: readonly string[] | undefined;
   let six: readonly string[] | undefined;
   let fault: string | undefined;
@@ -152,7 +152,7 @@ function addressesOf(resolver: Resolver, name: string, done: (found: Found) => v
     done({ addresses: [...(four ?? []), ...(six ?? [])], fault });
   };
   const failed = (error: NodeJS.ErrnoException | null): void => {
-    if (error !== null && error.code !== 'ENOTFOUND' && error.code !== 'ENODATA') fault ??= faults.get(error.code ?? '') ?? error.message;
+    if (error !== null && error.code !== 'ENOTFOUND' && error.code !== 'ENODATA') fault ??= dnsErrorTexts.get(error.code ?? '') ?? error.message;
   };
   resolver.resolve4(name, (error, addresses) => {
     failed(error);
@@ -168,7 +168,7 @@ function addressesOf(resolver: Resolver, name: string, done: (found: Found) => v
 }
 
 /** The error texts of Go's resolver. */
-const faults: ReadonlyMap<string, string> = new Map([
+const dnsErrorTexts: ReadonlyMap<string, string> = new Map([
   ['ETIMEOUT', 'i/o timeout'],
   ['ESERVFAIL', 'server misbehaving'],
   ['EREFUSED', 'server misbehaving'],

@@ -2,7 +2,7 @@
  * The routes of the peer port: raft's streams, messages and snapshots, and requests between
  * members.
  */
-import { notRunning, type Refusal, removedSender, type HttpTransport } from './transport.ts';
+import { raftNotRunningMessage, type RaftMessageRejection, removedSenderMessage, type HttpTransport } from './transport.ts';
 import { MessageCodec } from '../../api/gen/raftpb.ts';
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
 import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/leasepb.ts';
@@ -15,26 +15,26 @@ import { failpoint } from '../../base/failpoint.ts';
 import { humanBytes } from '../../base/human-bytes.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { peerHashOf } from '../consensus/peer-transport.ts';
-import { datedIdsHeader } from '../membership/dated-ids.ts';
-import { idText } from '../membership/ids.ts';
-import { CorruptError, type Revision } from '../../store/backend.ts';
-import { goJson, memberJson, versionJson } from '../membership/member-json.ts';
-import type { PeerInfo } from '../../wire/call.ts';
-import { type HttpHandler, type HttpRequest, type HttpResponse, readBody } from '../../wire/http.ts';
-import { plainText, refuseMethod, respond, respondText } from '../../wire/http-answers.ts';
-import { clusterIdMismatch, parseId, refusal } from './compatibility.ts';
-import { messageBytesMax } from './framing.ts';
+import { toPeerKvHash } from '../consensus/peer-transport.ts';
+import { formatMemberAgesHeader } from '../membership/dated-ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import { StoreCorruptError, type Revision } from '../../store/backend.ts';
+import { stringifyGoJson, formatMemberJson, formatVersionResponse } from '../membership/member-json.ts';
+import type { CallPeerInfo } from '../../wire/call.ts';
+import { type HttpHandler, type HttpRequest, type HttpResponse, readRequestBody } from '../../wire/http.ts';
+import { plainTextContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-answers.ts';
+import { clusterIdMismatchMessage, parseHexMemberId, checkPeerCompatibility } from './compatibility.ts';
+import { peerMessageBytesMax } from './framing.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
-import { forcedOutHeader, goneOnWithoutHeader, hashPath, ownIdPath } from './questions.ts';
-import type { Standing } from './removal-notices.ts';
+import { forceRemovedHeader, absenceLogHeader, hashKvUrlPath, memberIdUrlPath } from './questions.ts';
+import type { PartitionReport } from './removal-notices.ts';
 import { receiveSnapshot } from './snapshot-receiver.ts';
-import { storePath } from './store-format.ts';
-import type { StoreInbox } from './store-inbox.ts';
-import { takeStore } from './store-route.ts';
+import { storeTransferUrlPath } from './store-format.ts';
+import type { StoreTransferInbox } from './store-inbox.ts';
+import { handleStoreTransfer } from './store-route.ts';
 
 /** Longest request body, in bytes; etcd's limit. */
-const questionBytesMax = 65_536;
+const requestBytesMax = 65_536;
 /** Maximum number of databases that are received at once; a leader sends one. */
 const receivingMax = 4;
 
@@ -51,15 +51,15 @@ export interface PeerRoutesOptions {
   readonly snapDir: string;
   readonly databasePath: (index: number) => string;
   /** Called when a member got its vote because another member asked for it. */
-  readonly onPromoted?: ((id: MemberId, peer: PeerInfo) => void) | undefined;
+  readonly onPromoted?: ((id: MemberId, peer: CallPeerInfo) => void) | undefined;
   /** What this member says about others. */
-  readonly standing?: () => Standing;
+  readonly standing?: () => PartitionReport;
   /** See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
   /** When revisions were written. */
   readonly timesFrom: (revision: number) => Iterator<Uint8Array>;
   /** Takes the files of the leader's store. */
-  readonly inbox: StoreInbox;
+  readonly inbox: StoreTransferInbox;
 }
 
 export interface PeerRoutes {
@@ -67,7 +67,7 @@ export interface PeerRoutes {
   close(): void;
 }
 
-export function peerRoutes(options: PeerRoutesOptions): PeerRoutes {
+export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   const routes = new Routes(options);
   return { handler: (request, response) => routes.handle(request, response), close: () => routes.close() };
 }
@@ -96,27 +96,27 @@ class Routes {
     else if (path === '/raft/probing') this.#probing(response);
     else if (path === '/version') this.#version(request, response);
     else if (path === '/members') this.#members(request, response);
-    else if (path === ownIdPath) this.#ownId(request, response);
-    else if (path === hashPath) this.#hashKv(request, response);
+    else if (path === memberIdUrlPath) this.#ownId(request, response);
+    else if (path === hashKvUrlPath) this.#hashKv(request, response);
     else if (path === '/members/row') this.#row(request, response);
-    else if (path === storePath) this.#store(request, response);
+    else if (path === storeTransferUrlPath) this.#store(request, response);
     else if (path === '/members/revision-times') this.#revisionTimes(request, response);
     else if (path.startsWith('/members/promote/')) this.#promote(path, request, response);
     else if (path === '/leases') this.#renew(request, response);
     else if (path === '/leases/internal') this.#timeToLive(request, response);
     else if (path === '/downgrade/enabled') this.#downgrade(request, response);
-    else respondText(response, 404, '404 page not found');
+    else sendTextResponse(response, 404, '404 page not found');
   }
 
   get #clusterHeader(): Record<string, string> {
-    return { 'X-Etcd-Cluster-Id': idText(this.#options.transport.own.clusterId) };
+    return { 'X-Etcd-Cluster-Id': formatIdAsHex(this.#options.transport.own.clusterId) };
   }
 
   /** Checks method and compatibility; returns false when the request was refused and answered. */
-  #mayTalk(request: HttpRequest, response: HttpResponse, method: string, extra?: Record<string, string>): boolean {
-    if (refuseMethod(request, response, method)) return false;
+  #checkRequest(request: HttpRequest, response: HttpResponse, method: string, extra?: Record<string, string>): boolean {
+    if (rejectDisallowedMethod(request, response, method)) return false;
     const { transport, member } = this.#options;
-    const refused = refusal(transport.own, request.headers);
+    const refused = checkPeerCompatibility(transport.own, request.headers);
     if (refused === undefined) return true;
     member.log.warn('request received was ignored by local member', {
       'local-member-id': member.memberId,
@@ -125,14 +125,14 @@ class Routes {
       'remote-peer-cluster-id': request.headers.get('x-etcd-cluster-id') ?? '',
       error: refused,
     });
-    respondText(response, 412, refused, { ...this.#clusterHeader, ...extra });
+    sendTextResponse(response, 412, refused, { ...this.#clusterHeader, ...extra });
     return false;
   }
 
   /** Registers an unknown sender, if it names its URLs, so that it can be answered. */
-  #announce(request: HttpRequest): void {
+  #registerRemote(request: HttpRequest): void {
     const { transport, member } = this.#options;
-    const from = parseId(request.headers.get('x-server-from') ?? '');
+    const from = parseHexMemberId(request.headers.get('x-server-from') ?? '');
     const urls = request.headers.get('x-peerurls') ?? '';
     if (from === undefined || urls === '' || transport.knows(from) || member.cluster.isRemoved(from)) return;
     const list = urls.split(',');
@@ -141,45 +141,45 @@ class Routes {
 
   #raft(request: HttpRequest, response: HttpResponse): void {
     const { metrics, member } = this.#options;
-    if (!this.#mayTalk(request, response, 'POST')) return;
-    this.#announce(request);
+    if (!this.#checkRequest(request, response, 'POST')) return;
+    this.#registerRemote(request);
     const headers = this.#clusterHeader;
-    readBody(request, messageBytesMax, (body, aborted) => {
+    readRequestBody(request, peerMessageBytesMax, (body, aborted) => {
       if (aborted) return;
-      if (body === undefined) return respondText(response, 400, 'error reading raft message', headers);
+      if (body === undefined) return sendTextResponse(response, 400, 'error reading raft message', headers);
       let message: Message;
       try {
         message = MessageCodec.decode(body);
       } catch (error) {
         member.log.warn('failed to unmarshal Raft message', { 'local-member-id': member.memberId, error: (error as Error).message });
-        return respondText(response, 400, 'error unmarshalling raft message', headers);
+        return sendTextResponse(response, 400, 'error unmarshalling raft message', headers);
       }
       metrics.received(message.from, body.length);
-      this.#take(message, request, response);
+      this.#handleMessage(message, request, response);
     });
   }
 
-  #take(message: Message, request: HttpRequest, response: HttpResponse): void {
+  #handleMessage(message: Message, request: HttpRequest, response: HttpResponse): void {
     const refused = this.#options.transport.receive(message);
     const headers = this.#clusterHeader;
     // A follower forwards messages that another member sent before it was removed. If the follower
     // got "removed" as the answer, it would apply that to itself, and leave.
-    const isPassedOn = parseId(request.headers.get('x-server-from') ?? '') !== message.from;
-    answerMessage(response, refused === removedSender && isPassedOn ? undefined : refused, 'error processing raft message', headers);
+    const isPassedOn = parseHexMemberId(request.headers.get('x-server-from') ?? '') !== message.from;
+    respondToRaftMessage(response, refused === removedSenderMessage && isPassedOn ? undefined : refused, 'error processing raft message', headers);
   }
 
   #stream(path: string, request: HttpRequest, response: HttpResponse): void {
     const { transport, member, serverVersion } = this.#options;
     const { own } = transport;
     const extra = { 'X-Server-Version': serverVersion };
-    if (!this.#mayTalk(request, response, 'GET', extra)) return;
+    if (!this.#checkRequest(request, response, 'GET', extra)) return;
     const headers = { ...this.#clusterHeader, ...extra };
     const m = /^\/raft\/stream\/(message|msgapp)\/([^/]*)$/.exec(path);
-    if (m === null) return respondText(response, 404, 'invalid path', headers);
+    if (m === null) return sendTextResponse(response, 404, 'invalid path', headers);
     const kind = m[1] as 'message' | 'msgapp';
-    const from = parseId(m[2] ?? '');
-    if (from === undefined) return respondText(response, 404, 'invalid from', headers);
-    if (member.cluster.isRemovedForGood(from)) {
+    const from = parseHexMemberId(m[2] ?? '');
+    if (from === undefined) return sendTextResponse(response, 404, 'invalid from', headers);
+    if (member.cluster.isDurablyRemoved(from)) {
       if (!this.#refusedStreams.has(from))
         member.log.warn('rejected stream from remote peer because it was removed', {
           'local-member-id': own.memberId,
@@ -187,26 +187,26 @@ class Routes {
           'remote-peer-id-from': from,
         });
       this.#refusedStreams.add(from);
-      return respondText(response, 410, 'removed member', headers);
+      return sendTextResponse(response, 410, 'removed member', headers);
     }
     if (!transport.knows(from)) {
-      this.#announce(request);
+      this.#registerRemote(request);
       member.log.warn('failed to find remote peer in cluster', {
         'local-member-id': own.memberId,
         'remote-peer-id-stream-handler': own.memberId,
         'remote-peer-id-from': from,
         'cluster-id': own.clusterId,
       });
-      return respondText(response, 404, 'error sender not found', headers);
+      return sendTextResponse(response, 404, 'error sender not found', headers);
     }
-    if (request.headers.get('x-raft-to') !== idText(own.memberId)) {
+    if (request.headers.get('x-raft-to') !== formatIdAsHex(own.memberId)) {
       member.log.warn('ignored streaming request; ID mismatch', {
         'local-member-id': own.memberId,
         'remote-peer-id-header': request.headers.get('x-raft-to') ?? '',
         'remote-peer-id-from': from,
         'cluster-id': own.clusterId,
       });
-      return respondText(response, 412, 'to field mismatch', headers);
+      return sendTextResponse(response, 412, 'to field mismatch', headers);
     }
     request.onAbort = () => transport.detach(from, kind, response);
     response.head(200, headers);
@@ -215,14 +215,14 @@ class Routes {
 
   #snapshot(request: HttpRequest, response: HttpResponse): void {
     const { member, disk, snapDir, databasePath, metrics, transport } = this.#options;
-    if (!this.#mayTalk(request, response, 'POST')) return;
-    this.#announce(request);
+    if (!this.#checkRequest(request, response, 'POST')) return;
+    this.#registerRemote(request);
     const headers = this.#clusterHeader;
     if (this.#receiving >= receivingMax) {
       request.onData = () => {};
-      return respondText(response, 500, 'failed to save KV snapshot (too many snapshots are being received)', headers);
+      return sendTextResponse(response, 500, 'failed to save KV snapshot (too many snapshots are being received)', headers);
     }
-    const from = parseId(request.headers.get('x-server-from') ?? '') ?? 0n;
+    const from = parseHexMemberId(request.headers.get('x-server-from') ?? '') ?? 0n;
     const start = member.clock.mono();
     const counted = metrics.snapshot('receive');
     this.#receiving++;
@@ -245,7 +245,7 @@ class Routes {
             : error.kind === 'type'
               ? [400, 'wrong raft message type']
               : [500, `failed to save KV snapshot (${error.text})`];
-        return respondText(response, status as number, words as string, headers);
+        return sendTextResponse(response, status as number, words as string, headers);
       }
       member.log.info('received and saved database snapshot', {
         'local-member-id': member.memberId,
@@ -257,7 +257,7 @@ class Routes {
       });
       member.log.info('saved database snapshot to disk', { bytes, size: humanBytes(bytes) });
       const refused = message === undefined ? undefined : transport.receive(message);
-      answerMessage(response, refused, `failed to process raft message (${refused})`, headers);
+      respondToRaftMessage(response, refused, `failed to process raft message (${refused})`, headers);
     });
   }
 
@@ -276,60 +276,60 @@ class Routes {
    */
   #store(request: HttpRequest, response: HttpResponse): void {
     const { inbox, member, metrics, transport } = this.#options;
-    if (!this.#mayTalk(request, response, request.method === 'GET' ? 'GET' : 'POST')) return;
-    this.#announce(request);
+    if (!this.#checkRequest(request, response, request.method === 'GET' ? 'GET' : 'POST')) return;
+    this.#registerRemote(request);
     const headers = this.#clusterHeader;
     if (request.method === 'GET') {
-      respond(response, 200, json, JSON.stringify(inbox.held), headers);
+      sendHttpResponse(response, 200, json, JSON.stringify(inbox.held), headers);
       return;
     }
-    const from = parseId(request.headers.get('x-server-from') ?? '') ?? 0n;
+    const from = parseHexMemberId(request.headers.get('x-server-from') ?? '') ?? 0n;
     const begins = (m: Message): void => this.#logBegin(from, m);
-    const refuse = (status: number, words: string): void => respondText(response, status, words, headers);
-    takeStore(request, response, { inbox, member, metrics, transport, from, headers, begins, refuse });
+    const refuse = (status: number, words: string): void => sendTextResponse(response, status, words, headers);
+    handleStoreTransfer(request, response, { inbox, member, metrics, transport, from, headers, begins, refuse });
   }
 
   #probing(response: HttpResponse): void {
-    respond(response, 200, plainText, `${JSON.stringify({ OK: true, Now: new Date(this.#options.member.clock.wall()).toISOString() })}\n`);
+    sendHttpResponse(response, 200, plainTextContentType, `${JSON.stringify({ OK: true, Now: new Date(this.#options.member.clock.wall()).toISOString() })}\n`);
   }
 
   #version(request: HttpRequest, response: HttpResponse): void {
-    if (!refuseMethod(request, response)) respond(response, 200, json, versionJson(this.#options));
+    if (!rejectDisallowedMethod(request, response)) sendHttpResponse(response, 200, json, formatVersionResponse(this.#options));
   }
 
   #members(request: HttpRequest, response: HttpResponse): void {
-    if (refuseMethod(request, response)) return;
-    respond(response, 200, json, `[${this.#options.member.cluster.members().map(memberJson).join(',')}]\n`, this.#clusterHeader);
+    if (rejectDisallowedMethod(request, response)) return;
+    sendHttpResponse(response, 200, json, `[${this.#options.member.cluster.members().map(formatMemberJson).join(',')}]\n`, this.#clusterHeader);
   }
 
   /** Tells a start with a copy of this member's data that this member runs. */
   #ownId(request: HttpRequest, response: HttpResponse): void {
-    if (refuseMethod(request, response)) return;
+    if (rejectDisallowedMethod(request, response)) return;
     const { forcedOut, goneOnWithout } = this.#options.standing?.() ?? {};
     const headers = { ...this.#clusterHeader };
-    if (forcedOut !== undefined && forcedOut.size > 0) headers[forcedOutHeader] = datedIdsHeader(forcedOut);
-    if (goneOnWithout !== undefined && goneOnWithout.size > 0) headers[goneOnWithoutHeader] = datedIdsHeader(goneOnWithout);
-    respondText(response, 200, idText(this.#options.member.memberId), headers);
+    if (forcedOut !== undefined && forcedOut.size > 0) headers[forceRemovedHeader] = formatMemberAgesHeader(forcedOut);
+    if (goneOnWithout !== undefined && goneOnWithout.size > 0) headers[absenceLogHeader] = formatMemberAgesHeader(goneOnWithout);
+    sendTextResponse(response, 200, formatIdAsHex(this.#options.member.memberId), headers);
   }
 
   #hashKv(request: HttpRequest, response: HttpResponse): void {
-    if (refuseMethod(request, response)) return;
+    if (rejectDisallowedMethod(request, response)) return;
     const { member } = this.#options;
     const headers = this.#clusterHeader;
     const cluster = request.headers.get('x-etcd-cluster-id');
     if (cluster !== undefined && cluster !== '' && cluster !== headers['X-Etcd-Cluster-Id']) {
-      return respondText(response, 412, clusterIdMismatch, headers);
+      return sendTextResponse(response, 412, clusterIdMismatchMessage, headers);
     }
-    readBody(request, questionBytesMax, (body, aborted) => {
+    readRequestBody(request, requestBytesMax, (body, aborted) => {
       if (aborted) return;
-      const revision = revisionOf(body);
-      if (revision === undefined) return respondText(response, 400, 'error unmarshalling request', headers);
+      const revision = parseRevision(body);
+      if (revision === undefined) return sendTextResponse(response, 400, 'error unmarshalling request', headers);
       member.kv.hashByRev(revision, (error, result) => {
         if (error !== undefined || result === undefined) {
           const what = error?.code === 'future-revision' ? 'is a future revision' : 'has been compacted';
-          return respondText(response, 400, `mvcc: required revision ${what}`, headers);
+          return sendTextResponse(response, 400, `mvcc: required revision ${what}`, headers);
         }
-        const told = peerHashOf(result, member.kv.currentRev);
+        const told = toPeerKvHash(result, member.kv.currentRev);
         const body = JSON.stringify({
           header: { revision: told.revision },
           hash: told.hash,
@@ -337,90 +337,90 @@ class Routes {
           compact_revision: told.compactRevision,
           hash_revision: told.hashRevision,
         });
-        respond(response, 200, json, body, headers);
+        sendHttpResponse(response, 200, json, body, headers);
       });
     });
   }
 
   /** Sends a row to a member whose own copy is damaged. etcd has no such request. */
   #row(request: HttpRequest, response: HttpResponse): void {
-    if (!this.#mayTalk(request, response, 'GET')) return;
+    if (!this.#checkRequest(request, response, 'GET')) return;
     const query = new URLSearchParams(request.path.split('?')[1]);
     let copy: Uint8Array | undefined;
     try {
       copy = this.#options.rowCopy({ main: Number(query.get('main')), sub: Number(query.get('sub')) });
     } catch (error) {
-      if (!(error instanceof CorruptError)) throw error;
+      if (!(error instanceof StoreCorruptError)) throw error;
       this.#options.member.kv.damaged(error);
     }
-    if (copy === undefined) return respondText(response, 404, 'row not found', this.#clusterHeader);
-    respond(response, 200, 'application/octet-stream', copy, this.#clusterHeader);
+    if (copy === undefined) return sendTextResponse(response, 404, 'row not found', this.#clusterHeader);
+    sendHttpResponse(response, 200, 'application/octet-stream', copy, this.#clusterHeader);
   }
 
   /** Answers when revisions were written. etcd has no such request. */
   #revisionTimes(request: HttpRequest, response: HttpResponse): void {
-    if (refuseMethod(request, response)) return;
+    if (rejectDisallowedMethod(request, response)) return;
     const headers = this.#clusterHeader;
     if (request.headers.get('x-etcd-cluster-id') !== headers['X-Etcd-Cluster-Id'])
-      return respondText(response, 412, clusterIdMismatch, headers);
+      return sendTextResponse(response, 412, clusterIdMismatchMessage, headers);
     const from = Number(new URLSearchParams(request.path.split('?')[1]).get('from'));
     response.head(200, { 'content-type': 'application/octet-stream', ...headers });
-    sendInPieces(this.#options.timesFrom(from), this.#options.member.clock, response);
+    sendInChunks(this.#options.timesFrom(from), this.#options.member.clock, response);
   }
 
   #promote(path: string, request: HttpRequest, response: HttpResponse): void {
-    if (refuseMethod(request, response, 'POST')) return;
+    if (rejectDisallowedMethod(request, response, 'POST')) return;
     const { member } = this.#options;
     const headers = this.#clusterHeader;
     const digits = path.slice('/members/promote/'.length);
     if (!/^\d{1,20}$/.test(digits) || BigInt(digits) >= 1n << 64n) {
-      return respondText(response, 404, `member ${digits} not found in cluster`, headers);
+      return sendTextResponse(response, 404, `member ${digits} not found in cluster`, headers);
     }
     member.promoteMember(BigInt(digits), (error, result) => {
       if (error === undefined && result !== undefined) {
         this.#options.onPromoted?.(BigInt(digits), request.peer);
-        respond(response, 200, json, `[${result.members.map(memberJson).join(',')}]\n`, headers);
+        sendHttpResponse(response, 200, json, `[${result.members.map(formatMemberJson).join(',')}]\n`, headers);
         return;
       }
       switch (error) {
         case errors.memberNotFound:
-          return respondText(response, 404, 'membership: ID not found', headers);
+          return sendTextResponse(response, 404, 'membership: ID not found', headers);
         case errors.memberNotLearner:
-          return respondText(response, 412, 'membership: can only promote a learner member', headers);
+          return sendTextResponse(response, 412, 'membership: can only promote a learner member', headers);
         case errors.learnerNotReady:
-          return respondText(response, 412, 'etcdserver: can only promote a learner member which is in sync with leader', headers);
+          return sendTextResponse(response, 412, 'etcdserver: can only promote a learner member which is in sync with leader', headers);
         case errors.timeout:
         case errors.timeoutDueToConnectionLost:
         case errors.timeoutDueToLeaderFail:
-          return respondText(response, 408, error.message, headers);
+          return sendTextResponse(response, 408, error.message, headers);
         default:
-          respond(response, 500, json, goJson({ message: 'Internal Server Error' }), headers);
+          sendHttpResponse(response, 500, json, stringifyGoJson({ message: 'Internal Server Error' }), headers);
       }
     });
   }
 
   #renew(request: HttpRequest, response: HttpResponse): void {
-    this.#leaseQuestion(request, response, (body) => {
+    this.#handleLeaseRequest(request, response, (body) => {
       const { ID } = LeaseKeepAliveRequest.decode(body);
       failpoint('beforeServeHTTPLeaseRenew');
       this.#options.member.renewLease(ID, (error, ttl) => {
         if (leaseFailed(response, error)) return;
-        respond(response, 200, protobuf, LeaseKeepAliveResponse.encode({ ID, TTL: ttl }));
+        sendHttpResponse(response, 200, protobuf, LeaseKeepAliveResponse.encode({ ID, TTL: ttl }));
       });
     });
   }
 
   #timeToLive(request: HttpRequest, response: HttpResponse): void {
-    this.#leaseQuestion(request, response, (body) => {
+    this.#handleLeaseRequest(request, response, (body) => {
       const question = LeaseInternalRequest.decode(body).LeaseTimeToLiveRequest;
       if (question === undefined) throw new Error('no request');
       failpoint('beforeLookupWhenForwardLeaseTimeToLive');
       this.#options.member.leaseTimeToLive(question.ID, question.keys, (error, info) => {
         if (leaseFailed(response, error) || info === undefined) return;
         // An expired lease is an error here, not an answer of −1.
-        if (info.ttl === -1) return respondText(response, 404, 'lease not found');
+        if (info.ttl === -1) return sendTextResponse(response, 404, 'lease not found');
         const answer = { header: {}, ID: question.ID, TTL: info.ttl, grantedTTL: info.grantedTtl, keys: info.keys };
-        respond(response, 200, protobuf, LeaseInternalResponse.encode({ LeaseTimeToLiveResponse: answer }));
+        sendHttpResponse(response, 200, protobuf, LeaseInternalResponse.encode({ LeaseTimeToLiveResponse: answer }));
       });
     });
   }
@@ -429,26 +429,26 @@ class Routes {
    * Only the leader answers. Another member must not forward the request, or two that each take the
    * other for the leader would forward it forever.
    */
-  #leaseQuestion(request: HttpRequest, response: HttpResponse, answer: (body: Uint8Array) => void): void {
-    if (refuseMethod(request, response, 'POST')) return;
-    readBody(request, questionBytesMax, (body, aborted) => {
+  #handleLeaseRequest(request: HttpRequest, response: HttpResponse, answer: (body: Uint8Array) => void): void {
+    if (rejectDisallowedMethod(request, response, 'POST')) return;
+    readRequestBody(request, requestBytesMax, (body, aborted) => {
       if (aborted) return;
-      if (body === undefined) return respondText(response, 413, 'http: request body too large');
-      if (!this.#options.member.isLeader) return respondText(response, 500, 'not a primary lessor');
+      if (body === undefined) return sendTextResponse(response, 413, 'http: request body too large');
+      if (!this.#options.member.isLeader) return sendTextResponse(response, 500, 'not a primary lessor');
       try {
         answer(body);
       } catch {
-        respondText(response, 400, 'error unmarshalling request');
+        sendTextResponse(response, 400, 'error unmarshalling request');
       }
     });
   }
 
   #downgrade(request: HttpRequest, response: HttpResponse): void {
-    if (refuseMethod(request, response)) return;
+    if (rejectDisallowedMethod(request, response)) return;
     const { member } = this.#options;
     member.linearizableRead((error) => {
-      if (error !== undefined) return respondText(response, 500, `failed linearized read: ${error.message}`, this.#clusterHeader);
-      respond(response, 200, 'text/plain', String(member.cluster.downgrade.enabled), this.#clusterHeader);
+      if (error !== undefined) return sendTextResponse(response, 500, `failed linearized read: ${error.message}`, this.#clusterHeader);
+      sendHttpResponse(response, 200, 'text/plain', String(member.cluster.downgrade.enabled), this.#clusterHeader);
     });
   }
 }
@@ -459,35 +459,35 @@ function leaseFailed(response: HttpResponse, error: Status | undefined): boolean
     case undefined:
       return false;
     case errors.leaseNotFound:
-      respondText(response, 404, 'lease not found');
+      sendTextResponse(response, 404, 'lease not found');
       return true;
     case errors.timeoutWaitAppliedIndex:
-      respondText(response, 408, 'waiting for node to catch up its applied index has timed out');
+      sendTextResponse(response, 408, 'waiting for node to catch up its applied index has timed out');
       return true;
     default:
-      respondText(response, 500, error.message);
+      sendTextResponse(response, 500, error.message);
       return true;
   }
 }
 
 /** Pieces of some kilobytes that are sent in one turn: 1 ms. */
-const piecesPerTurn = 100;
+const chunksPerTurn = 100;
 
-function sendInPieces(pieces: Iterator<Uint8Array>, clock: Clock, response: HttpResponse): void {
-  for (let n = 0; n < piecesPerTurn; n++) {
+function sendInChunks(pieces: Iterator<Uint8Array>, clock: Clock, response: HttpResponse): void {
+  for (let n = 0; n < chunksPerTurn; n++) {
     const { value, done } = pieces.next();
     if (done === true) return response.end();
     if (response.write(value)) continue;
     response.onDrain = () => {
       response.onDrain = undefined;
-      sendInPieces(pieces, clock, response);
+      sendInChunks(pieces, clock, response);
     };
     return;
   }
-  clock.defer(() => sendInPieces(pieces, clock, response));
+  clock.defer(() => sendInChunks(pieces, clock, response));
 }
 
-function revisionOf(body: Uint8Array | undefined): number | undefined {
+function parseRevision(body: Uint8Array | undefined): number | undefined {
   if (body === undefined) return undefined;
   try {
     const o = JSON.parse(utf8Text(body)) as unknown;
@@ -501,10 +501,10 @@ function revisionOf(body: Uint8Array | undefined): number | undefined {
 }
 
 /** @param failure  the text when raft does not run */
-function answerMessage(response: HttpResponse, refused: Refusal | undefined, failure: string, headers: Record<string, string>): void {
+function respondToRaftMessage(response: HttpResponse, refused: RaftMessageRejection | undefined, failure: string, headers: Record<string, string>): void {
   if (refused === undefined) {
     response.head(204, headers);
     response.end();
-  } else if (refused === notRunning) respondText(response, 500, failure, headers);
-  else respond(response, 403, json, goJson({ message: refused }), headers);
+  } else if (refused === raftNotRunningMessage) sendTextResponse(response, 500, failure, headers);
+  else sendHttpResponse(response, 403, json, stringifyGoJson({ message: refused }), headers);
 }

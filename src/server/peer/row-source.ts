@@ -2,28 +2,28 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import type { Revision } from '../../store/backend.ts';
-import type { OwnIdentity } from './compatibility.ts';
+import type { LocalMemberIdentity } from './compatibility.ts';
 import { PeerClient, type PeerDialTls } from './peer-client.ts';
-import { askRow } from './questions.ts';
-import { peerLookup } from './resolve.ts';
+import { fetchPeerRow } from './questions.ts';
+import { createPeerDnsLookup } from './resolve.ts';
 
-export interface RowSourceOptions {
+export interface PeerRowFetcherOptions {
   readonly clock: Clock;
-  readonly own: OwnIdentity;
+  readonly own: LocalMemberIdentity;
   readonly members: readonly ClusterMember[];
   readonly dialMs: number;
   readonly timeoutMs: number;
   readonly tls: PeerDialTls | undefined;
 }
 
-export class RowSource {
-  readonly #options: RowSourceOptions;
+export class PeerRowFetcher {
+  readonly #options: PeerRowFetcherOptions;
   readonly #clients: readonly PeerClient[];
 
-  constructor(options: RowSourceOptions) {
+  constructor(options: PeerRowFetcherOptions) {
     this.#options = options;
     const { clock, members, dialMs, tls } = options;
-    const lookup = peerLookup(() => clock.mono());
+    const lookup = createPeerDnsLookup(() => clock.mono());
     this.#clients = members.map(({ peerUrls }) => new PeerClient({ urls: peerUrls, dialMs, lookup, tls }));
   }
 
@@ -33,7 +33,7 @@ export class RowSource {
   ask(revision: Revision): Promise<(Buffer | false | undefined)[]> {
     const { own, timeoutMs } = this.#options;
     return Promise.all(
-      this.#clients.map((client) => new Promise<Buffer | false | undefined>((done) => askRow(client, { own, revision, timeoutMs }, done))),
+      this.#clients.map((client) => new Promise<Buffer | false | undefined>((done) => fetchPeerRow(client, { own, revision, timeoutMs }, done))),
     );
   }
 

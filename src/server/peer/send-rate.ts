@@ -1,7 +1,7 @@
 /** Limits how many bytes a second a member sends when it copies its store to others, in total. */
 import type { Clock } from '../../base/clock.ts';
 
-export class SendRate {
+export class SnapshotSendRateLimiter {
   readonly #clock: Pick<Clock, 'mono'>;
   readonly #bytesPerSecond: number;
   /** The time at which all pieces so far will have been sent, ms. */

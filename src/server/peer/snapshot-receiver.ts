@@ -13,13 +13,13 @@ const envelopeBytesMax = 64 * 1024 * 1024;
 /** Received bytes that may wait to be written; above this, the sender has to wait. */
 const unwrittenBytesMax = 4 * 1024 * 1024;
 
-export type ReceiveError =
+export type SnapshotReceiveError =
   | { readonly kind: 'decode'; readonly text: string }
   | { readonly kind: 'type' }
   | { readonly kind: 'save'; readonly text: string }
   | { readonly kind: 'aborted' };
 
-export interface ReceiveOptions {
+export interface SnapshotReceiveOptions {
   readonly disk: Disk;
   readonly thread: DiskThread;
   readonly dir: string;
@@ -38,8 +38,8 @@ export interface ReceiveOptions {
 /** Calls `done` once, with the message when its database is synced. */
 export function receiveSnapshot(
   request: HttpRequest,
-  options: ReceiveOptions,
-  done: (error: ReceiveError | undefined, message: Message | undefined, bytes: number) => void,
+  options: SnapshotReceiveOptions,
+  done: (error: SnapshotReceiveError | undefined, message: Message | undefined, bytes: number) => void,
 ): void {
   const { disk, thread, dir, databasePath } = options;
   const path = `${dir}/${options.temporary}`;
@@ -51,7 +51,7 @@ export function receiveSnapshot(
   let position = 0;
   let unwritten = 0;
   let over = false;
-  const fail = (error: ReceiveError): void => {
+  const fail = (error: SnapshotReceiveError): void => {
     if (over) return;
     over = true;
     head = [];

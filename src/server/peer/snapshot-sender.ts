@@ -5,9 +5,9 @@
 import { MessageCodec } from '../../api/gen/raftpb.ts';
 import type { Message } from '../../raft/types.ts';
 import type { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
-import { type Upload, upload, type UploadBody, type UploadDone, type UploadOptions } from './upload.ts';
+import { type PeerUpload, uploadToPeer, type UploadBodyWriter, type UploadCallback, type PeerUploadOptions } from './upload.ts';
 
-export interface SnapshotSendOptions extends Pick<UploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
+export interface SnapshotSendOptions extends Pick<PeerUploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
   readonly message: Message;
   readonly snapshot: BoltSnapshot;
 }
@@ -16,12 +16,12 @@ export interface SnapshotSendOptions extends Pick<UploadOptions, 'own' | 'client
  * Sends and closes `snapshot`. Calls `done` once; without an error when the peer has received
  * everything.
  */
-export function sendSnapshot({ message, snapshot, ...common }: SnapshotSendOptions, done: UploadDone): Upload {
-  const body = async (to: UploadBody): Promise<void> => {
+export function sendSnapshot({ message, snapshot, ...common }: SnapshotSendOptions, done: UploadCallback): PeerUpload {
+  const body = async (to: UploadBodyWriter): Promise<void> => {
     // The first pass over the rows only computes the size. With many millions of rows, it takes
     // longer than the limit for a silent connection, which is not the peer's fault.
     await snapshot.totalBytes();
-    await to.write(framedMessage(message));
+    await to.write(lengthPrefixedRaftMessage(message));
     for (;;) {
       const piece = to.isOver ? undefined : await snapshot.next();
       if (to.isOver || piece === undefined) return;
@@ -29,11 +29,11 @@ export function sendSnapshot({ message, snapshot, ...common }: SnapshotSendOptio
       await to.write(piece, () => snapshot.giveBack(piece));
     }
   };
-  return upload({ ...common, path: '/raft/snapshot', body, close: () => snapshot.close() }, done);
+  return uploadToPeer({ ...common, path: '/raft/snapshot', body, close: () => snapshot.close() }, done);
 }
 
 /** The message with its length in front, a big-endian u64. */
-export function framedMessage(message: Message): Buffer {
+export function lengthPrefixedRaftMessage(message: Message): Buffer {
   const encoded = MessageCodec.encode(message);
   const head = Buffer.alloc(8);
   head.writeBigUInt64BE(BigInt(encoded.length));

@@ -2,28 +2,28 @@
  * Remembers, in the member's directory, which members have split off: they were forced to go on alone
  * while this member's cluster had a leader. What they say about removals stays wrong after a restart.
  */
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId } from '../../raft/types.ts';
-import { idsIn, idText } from '../membership/ids.ts';
-import { splitOffName } from '../membership/note-names.ts';
-import { textIn } from '../../store/files.ts';
+import { parseMemberIdLines, formatIdAsHex } from '../membership/ids.ts';
+import { divergedPeersFileName } from '../membership/note-names.ts';
+import { readFileHeadText } from '../../store/files.ts';
 
 const title = 'forced to go on alone while the others had a leader, and not believed when they say that this member was removed:';
 const textBytesMax = 4096;
 
-export interface SplitOffOptions {
+export interface DivergedPeersOptions {
   readonly disk: Disk;
   readonly log: Log;
   readonly memberDir: string;
 }
 
-export class SplitOff {
-  readonly #options: SplitOffOptions;
+export class DivergedPeers {
+  readonly #options: DivergedPeersOptions;
   readonly #ids: Set<MemberId>;
 
-  constructor(options: SplitOffOptions) {
+  constructor(options: DivergedPeersOptions) {
     this.#options = options;
     this.#ids = new Set(readIds(options));
   }
@@ -35,7 +35,7 @@ export class SplitOff {
   add(id: MemberId): void {
     if (this.#ids.has(id)) return;
     this.#ids.add(id);
-    this.#note();
+    this.#save();
   }
 
   /**
@@ -46,18 +46,18 @@ export class SplitOff {
     const back = [...this.#ids].filter(isBack);
     if (back.length === 0) return;
     for (const id of back) this.#ids.delete(id);
-    this.#note();
+    this.#save();
   }
 
-  #note(): void {
+  #save(): void {
     const { disk, log, memberDir } = this.#options;
-    const path = `${memberDir}/${splitOffName}`;
+    const path = `${memberDir}/${divergedPeersFileName}`;
     try {
       // Without a sync, which could hold the member up. If a power failure takes the file, it is written
       // again after the next notices.
       const file = disk.open(`${path}.tmp`, { write: true, create: true, truncate: true });
       try {
-        file.write(utf8([title, ...[...this.#ids].map(idText), ''].join('\n')), 0);
+        file.write(utf8Bytes([title, ...[...this.#ids].map(formatIdAsHex), ''].join('\n')), 0);
       } finally {
         file.close();
       }
@@ -72,11 +72,11 @@ export class SplitOff {
 }
 
 /** Returns nothing if the note cannot be read: the member must start all the same. */
-function readIds({ disk, log, memberDir }: SplitOffOptions): MemberId[] {
-  const path = `${memberDir}/${splitOffName}`;
+function readIds({ disk, log, memberDir }: DivergedPeersOptions): MemberId[] {
+  const path = `${memberDir}/${divergedPeersFileName}`;
   try {
     if (disk.stat(path) === undefined) return [];
-    return idsIn(textIn(disk, path, textBytesMax)).map((id) => BigInt(`0x${id}`) as MemberId);
+    return parseMemberIdLines(readFileHeadText(disk, path, textBytesMax)).map((id) => BigInt(`0x${id}`) as MemberId);
   } catch (error) {
     log.warn('failed to read which members have split off; going on without that', { path, error: String(error) });
     return [];

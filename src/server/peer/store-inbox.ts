@@ -10,20 +10,20 @@
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
-import type { FileSum } from '../../store/backend.ts';
-import { removeInBackground, type Submit } from '../../store/files.ts';
-import { pageLayout } from '../../store/index/page-format.ts';
-import { formatVersion } from '../../store/revlog/format.ts';
-import { partialStoreName } from '../snap/snapshotter.ts';
-import { IncomingFile, type IncomingFileOptions } from './incoming-file.ts';
-import type { Announcement, HeldFiles } from './store-format.ts';
+import type { FileSizeAndCrc } from '../../store/backend.ts';
+import { removeDirInBackground, type SubmitDiskJob } from '../../store/files.ts';
+import { indexPageLayout } from '../../store/index/page-format.ts';
+import { revlogFormatVersion } from '../../store/revlog/format.ts';
+import { partialStoreDirName } from '../snap/snapshotter.ts';
+import { IncomingStoreFile, type IncomingStoreFileOptions } from './incoming-file.ts';
+import type { StoreTransferHeader, PeerStoreInventory } from './store-format.ts';
 
 /** How long the files of an interrupted transfer are kept for the next one, ms. */
-const keptMs = 10 * 60 * 1000;
+const partialTransferRetentionMs = 10 * 60 * 1000;
 /** Room for an index that is built here, as a share of the files: it takes some 100 bytes a key. */
 const indexShare = 0.1;
 
-export interface StoreInboxOptions {
+export interface StoreTransferInboxOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   /** `member/snap`. */
@@ -35,17 +35,17 @@ export interface StoreInboxOptions {
 }
 
 /** One connection that brings files. */
-export interface Delivery {
+export interface StoreTransferConnection {
   /** Raft's term in the leader's message. */
   readonly term: number;
   readonly cancel: (reason: string) => void;
 }
 
-export class StoreInbox {
-  readonly #options: StoreInboxOptions;
+export class StoreTransferInbox {
+  readonly #options: StoreTransferInboxOptions;
   readonly #path: string;
-  readonly #held = new Map<string, FileSum>();
-  #delivery: Delivery | undefined;
+  readonly #held = new Map<string, FileSizeAndCrc>();
+  #delivery: StoreTransferConnection | undefined;
   #isBusy = false;
   #closed = false;
   #files = 0;
@@ -57,16 +57,16 @@ export class StoreInbox {
    */
   #expiry: Timer | undefined;
   /** When something last arrived or was written, monotonic ms. */
-  #movedMs = 0;
+  #lastProgressMs = 0;
   /** Buffers for received bytes, kept until the store is whole or given up. */
-  #spare: Buffer[] = [];
+  #spareBuffers: Buffer[] = [];
   #writes: DiskThread | undefined;
   /** Syncs have a thread of their own, so that further bytes are written meanwhile. */
   #syncs: DiskThread | undefined;
 
-  constructor(options: StoreInboxOptions) {
+  constructor(options: StoreTransferInboxOptions) {
     this.#options = options;
-    this.#path = `${options.dir}/${partialStoreName}`;
+    this.#path = `${options.dir}/${partialStoreDirName}`;
     try {
       this.#resume();
     } catch (error) {
@@ -79,8 +79,8 @@ export class StoreInbox {
   #resume(): void {
     const { disk, clock } = this.#options;
     if (disk.stat(this.#path) === undefined) return;
-    this.#movedMs = clock.mono();
-    this.#expireIn(keptMs);
+    this.#lastProgressMs = clock.mono();
+    this.#expireIn(partialTransferRetentionMs);
     for (const stored of disk.list(this.#path)) {
       const path = `${this.#path}/${stored}`;
       const [, crc, name] = /^([0-9a-f]{8})\.(.+\.seg)$/.exec(stored) ?? [];
@@ -90,15 +90,15 @@ export class StoreInbox {
   }
 
   /** What a leader has to know before it sends a store. */
-  get held(): HeldFiles {
-    return { format: formatVersion, index: pageLayout.runs, isBusy: this.#isBusy, files: Object.fromEntries(this.#held) };
+  get held(): PeerStoreInventory {
+    return { format: revlogFormatVersion, index: indexPageLayout.runs, isBusy: this.#isBusy, files: Object.fromEntries(this.#held) };
   }
 
   /**
    * Starts a delivery. It replaces a current one from the same leader or an earlier one. @returns
    * false if it has to wait
    */
-  begin(delivery: Delivery): boolean {
+  begin(delivery: StoreTransferConnection): boolean {
     const former = this.#delivery;
     if (this.#isBusy || this.#closed || (former !== undefined && delivery.term < former.term)) return false;
     this.#delivery = delivery;
@@ -107,7 +107,7 @@ export class StoreInbox {
   }
 
   /** Called when a delivery has ended before its store was whole. */
-  ended(delivery: Delivery): void {
+  ended(delivery: StoreTransferConnection): void {
     if (this.#delivery === delivery) this.#delivery = undefined;
   }
 
@@ -116,7 +116,7 @@ export class StoreInbox {
    * @returns undefined, or why the store cannot be received
    * @throws DiskError
    */
-  prepare({ bytes, kept }: Announcement): { readonly kind: 'decode' | 'room'; readonly text: string } | undefined {
+  prepare({ bytes, kept }: StoreTransferHeader): { readonly kind: 'decode' | 'room'; readonly text: string } | undefined {
     const { disk, dir } = this.#options;
     if (!kept.every((name) => this.#held.has(name))) return { kind: 'decode', text: 'a file that should be here is missing' };
     let freeBytes = disk.freeBytes(dir);
@@ -137,20 +137,20 @@ export class StoreInbox {
   }
 
   /** Begins a file. @throws DiskError */
-  create(uncached: boolean, onSynced: IncomingFileOptions['onSynced']): IncomingFile {
-    if (this.#expiry === undefined) this.#expireIn(keptMs);
+  create(uncached: boolean, onSynced: IncomingStoreFileOptions['onSynced']): IncomingStoreFile {
+    if (this.#expiry === undefined) this.#expireIn(partialTransferRetentionMs);
     const path = `${this.#path}/${++this.#files}.tmp`;
     const file = this.#options.disk.open(path, { write: true, create: true, exclusive: true });
-    return new IncomingFile({ file, write: this.#submit, sync: this.#submitSync, spare: this.#spare, uncached, onSynced });
+    return new IncomingStoreFile({ file, write: this.#submit, sync: this.#submitSync, spare: this.#spareBuffers, uncached, onSynced });
   }
 
   /** Called when bytes have arrived, which may be few in a long time. */
   moved(): void {
-    this.#movedMs = this.#options.clock.mono();
+    this.#lastProgressMs = this.#options.clock.mono();
   }
 
   /** Gives a whole file its name once it is synced. `done` is not called after an error. */
-  finish(incoming: IncomingFile, name: string, crc: number, done: () => void): void {
+  finish(incoming: IncomingStoreFile, name: string, crc: number, done: () => void): void {
     const { bytes } = incoming;
     const epoch = this.#epoch;
     incoming.finish(`${this.#path}/${storedName(name, crc)}`, () => {
@@ -167,7 +167,7 @@ export class StoreInbox {
     const { disk, dir, databasePath, buildIndex } = this.#options;
     this.#delivery = undefined;
     this.#isBusy = true;
-    this.#spare = [];
+    this.#spareBuffers = [];
     this.#expiry?.cancel();
     this.#expiry = undefined;
     try {
@@ -200,7 +200,7 @@ export class StoreInbox {
   }
 
   /** Returns false when the member stops. */
-  readonly #submit: Submit = (ops, done) => {
+  readonly #submit: SubmitDiskJob = (ops, done) => {
     if (this.#closed) return false;
     this.moved();
     this.#writes ??= this.#options.disk.thread('snapshot');
@@ -208,7 +208,7 @@ export class StoreInbox {
     return true;
   };
 
-  readonly #submitSync: Submit = (ops, done) => {
+  readonly #submitSync: SubmitDiskJob = (ops, done) => {
     if (this.#closed) return false;
     this.#syncs ??= this.#options.disk.thread('snapshot-sync');
     this.#syncs.submit(ops, done);
@@ -225,8 +225,8 @@ export class StoreInbox {
   /** Keeps the received files for this time, in case the transfer continues. */
   #expireIn(ms: number): void {
     this.#expiry = this.#options.clock.after(ms, () => {
-      const idleMs = this.#options.clock.mono() - this.#movedMs;
-      if (idleMs < keptMs) return this.#expireIn(keptMs - idleMs);
+      const idleMs = this.#options.clock.mono() - this.#lastProgressMs;
+      if (idleMs < partialTransferRetentionMs) return this.#expireIn(partialTransferRetentionMs - idleMs);
       this.#delivery?.cancel('nothing has arrived for ten minutes');
       this.#drop();
     });
@@ -234,11 +234,11 @@ export class StoreInbox {
 
   #drop(): void {
     this.#epoch++;
-    this.#spare = [];
+    this.#spareBuffers = [];
     this.#held.clear();
     this.#expiry = undefined;
     const { disk, dir } = this.#options;
-    removeInBackground({ disk, dir: this.#path, aside: `${dir}/tmp-removed-store`, submit: this.#submit });
+    removeDirInBackground({ disk, dir: this.#path, aside: `${dir}/tmp-removed-store`, submit: this.#submit });
   }
 }
 

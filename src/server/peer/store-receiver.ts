@@ -1,16 +1,16 @@
 /** Reads a delivery of store files (format: `store-format.ts`) and passes them on to the inbox. */
 import { MessageCodec } from '../../api/gen/raftpb.ts';
-import { DiskError, uncachedBytesMin } from '../../base/disk.ts';
+import { DiskError, pageCacheBypassBytesMin } from '../../base/disk.ts';
 import { type Message, MessageType } from '../../raft/types.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
-import { isIndexFile } from '../../store/revlog/index-files.ts';
-import { RecordCheck } from '../../store/revlog/record-check.ts';
+import { isIndexFileName } from '../../store/revlog/index-files.ts';
+import { SegmentRecordVerifier } from '../../store/revlog/record-check.ts';
 import type { HttpRequest } from '../../wire/http.ts';
-import { BodyParts } from './body-parts.ts';
-import { checksumFor } from './file-checksum.ts';
-import type { IncomingFile } from './incoming-file.ts';
-import { jsonBytesMax, parseAnnouncement, parseFileHead } from './store-format.ts';
-import type { Delivery, StoreInbox } from './store-inbox.ts';
+import { HttpBodySplitter } from './body-parts.ts';
+import { createFileChecksum } from './file-checksum.ts';
+import type { IncomingStoreFile } from './incoming-file.ts';
+import { storeTransferJsonBytesMax, parseStoreTransferHeader, parseStoreFileHeader } from './store-format.ts';
+import type { StoreTransferConnection, StoreTransferInbox } from './store-inbox.ts';
 
 /** Longest message before the files, in bytes. It only contains the membership. */
 const messageBytesMax = 64 * 1024 * 1024;
@@ -24,34 +24,34 @@ const unsyncedBytesMax = 24 * 1024 * 1024;
  * `busy`: another delivery goes on, or the index of the last one is being built. `room`: the disk
  * has none. After both the leader tries again later.
  */
-export type StoreRefusal = {
+export type StoreTransferRejection = {
   readonly kind: 'decode' | 'type' | 'busy' | 'room' | 'save' | 'aborted';
   readonly text: string;
 };
 
-export interface StoreEvents {
+export interface StoreTransferCallbacks {
   /** The message has arrived, and the files follow. */
   readonly begins: (m: Message) => void;
   /** All files are there. Their index is built now, which may take minutes. */
   readonly arrived: (bytes: number) => void;
   /** Called once, with the message when the store can be used. */
-  readonly done: (refusal: StoreRefusal | undefined, message: Message | undefined, bytes: number) => void;
+  readonly done: (refusal: StoreTransferRejection | undefined, message: Message | undefined, bytes: number) => void;
 }
 
-export function receiveStore(request: HttpRequest, inbox: StoreInbox, events: StoreEvents): void {
+export function receiveStoreFiles(request: HttpRequest, inbox: StoreTransferInbox, events: StoreTransferCallbacks): void {
   new StoreReceiver(request, inbox, events).begin();
 }
 
 class StoreReceiver {
   readonly #request: HttpRequest;
-  readonly #inbox: StoreInbox;
-  readonly #events: StoreEvents;
-  readonly #parts = new BodyParts();
+  readonly #inbox: StoreTransferInbox;
+  readonly #events: StoreTransferCallbacks;
+  readonly #parts = new HttpBodySplitter();
   /** Files of the store that is received. */
   readonly #names = new Set<string>();
-  #delivery: Delivery | undefined;
+  #delivery: StoreTransferConnection | undefined;
   #message: Message | undefined;
-  #file: IncomingFile | undefined;
+  #file: IncomingStoreFile | undefined;
   #bytes = 0;
   #isLarge = false;
   #hasIndex = false;
@@ -59,10 +59,10 @@ class StoreReceiver {
   /** Files that have arrived, but are not durable under their names. */
   #unfinishedFiles = 0;
   /** The end of the body was seen. */
-  #isWhole = false;
-  #over = false;
+  #isComplete = false;
+  #isDone = false;
 
-  constructor(request: HttpRequest, inbox: StoreInbox, events: StoreEvents) {
+  constructor(request: HttpRequest, inbox: StoreTransferInbox, events: StoreTransferCallbacks) {
     this.#request = request;
     this.#inbox = inbox;
     this.#events = events;
@@ -73,14 +73,14 @@ class StoreReceiver {
     request.onData = (chunk) => {
       this.#bytes += chunk.length;
       this.#inbox.moved();
-      this.#softly(() => this.#parts.push(chunk));
+      this.#catchDiskError(() => this.#parts.push(chunk));
     };
     request.onAbort = () => {
       // Once the store is whole, its leader learns the outcome from raft.
-      if (!this.#isWhole) this.#fail('aborted', 'the connection broke');
+      if (!this.#isComplete) this.#fail('aborted', 'the connection broke');
     };
     request.onEnd = () => {
-      if (!this.#isWhole) this.#fail('decode', 'unexpected EOF');
+      if (!this.#isComplete) this.#fail('decode', 'unexpected EOF');
     };
     this.#parts.whole(8, (length) => {
       const bytes = length.readBigUInt64BE(0);
@@ -103,11 +103,11 @@ class StoreReceiver {
     this.#message = message;
     this.#events.begins(message);
     this.#json((text) => {
-      const announcement = text === undefined ? undefined : parseAnnouncement(text);
+      const announcement = text === undefined ? undefined : parseStoreTransferHeader(text);
       if (announcement === undefined) return this.#fail('decode', 'no announcement');
       const refusal = this.#inbox.prepare(announcement);
       if (refusal !== undefined) return this.#fail(refusal.kind, refusal.text);
-      this.#isLarge = announcement.bytes >= uncachedBytesMin;
+      this.#isLarge = announcement.bytes >= pageCacheBypassBytesMin;
       for (const name of announcement.kept) this.#names.add(name);
       this.#nextFile();
     });
@@ -116,20 +116,20 @@ class StoreReceiver {
   #nextFile(): void {
     this.#json((text) => {
       if (text === undefined) return this.#end();
-      const head = parseFileHead(text);
+      const head = parseStoreFileHeader(text);
       const isSegment = head !== undefined && parseSegmentName(head.name) !== undefined;
-      if (head === undefined || !(isSegment || isIndexFile(head.name)) || this.#names.has(head.name))
+      if (head === undefined || !(isSegment || isIndexFileName(head.name)) || this.#names.has(head.name))
         return this.#fail('decode', 'no file of a store');
       const { name, bytes } = head;
       this.#names.add(name);
       // With an index, nothing else reads every row before the store is used.
-      const records = isSegment ? new RecordCheck() : undefined;
-      const checksum = checksumFor(name);
+      const records = isSegment ? new SegmentRecordVerifier() : undefined;
+      const checksum = createFileChecksum(name);
       // The index comes first. Without one, all segments are read again at once to build it.
       this.#hasIndex ||= !isSegment;
       const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge && this.#hasIndex, (error, synced) => {
         this.#unsyncedBytes -= synced;
-        this.#goOn(error);
+        this.#resume(error);
       }));
       this.#parts.stream(
         bytes,
@@ -138,7 +138,7 @@ class StoreReceiver {
           checksum.push(chunk);
           this.#unsyncedBytes += chunk.length;
           file.write(chunk);
-          this.#pace();
+          this.#applyBackpressure();
         },
         () =>
           this.#parts.whole(4, (sent) => {
@@ -149,34 +149,34 @@ class StoreReceiver {
     });
   }
 
-  #endFile(file: IncomingFile, name: string, crc: number, records: RecordCheck | undefined): void {
+  #endFile(file: IncomingStoreFile, name: string, crc: number, records: SegmentRecordVerifier | undefined): void {
     if (records?.isWhole === false)
       return this.#fail('save', `${name}: record with a wrong checksum at ${records.offset}, by the sender's disk or the network`);
     this.#file = undefined;
     this.#unfinishedFiles++;
     this.#inbox.finish(file, name, crc, () => {
       this.#unfinishedFiles--;
-      this.#goOn(undefined);
+      this.#resume(undefined);
     });
     this.#nextFile();
   }
 
   #end(): void {
-    this.#isWhole = true;
-    this.#goOn(undefined);
+    this.#isComplete = true;
+    this.#resume(undefined);
   }
 
   /** A sync or a file has ended. */
-  #goOn(error: DiskError | undefined): void {
-    if (this.#over) return;
+  #resume(error: DiskError | undefined): void {
+    if (this.#isDone) return;
     if (error !== undefined) return this.#failOnDisk(error);
-    if (this.#isWhole && this.#unfinishedFiles === 0) this.#complete();
-    else this.#pace();
+    if (this.#isComplete && this.#unfinishedFiles === 0) this.#complete();
+    else this.#applyBackpressure();
   }
 
   #complete(): void {
     const message = this.#message;
-    this.#over = true;
+    this.#isDone = true;
     this.#events.arrived(this.#bytes);
     this.#inbox.complete(message?.snapshot?.metadata?.index ?? 0, this.#names).then(
       () => this.#events.done(undefined, message, this.#bytes),
@@ -184,8 +184,8 @@ class StoreReceiver {
     );
   }
 
-  #pace(): void {
-    if (this.#over) return;
+  #applyBackpressure(): void {
+    if (this.#isDone) return;
     if (this.#unsyncedBytes > unsyncedBytesMax) this.#request.pause();
     else this.#request.resume();
   }
@@ -195,12 +195,12 @@ class StoreReceiver {
     this.#parts.whole(4, (length) => {
       const bytes = length.readUInt32BE(0);
       if (bytes === 0) take(undefined);
-      else if (bytes > jsonBytesMax) this.#fail('decode', 'a text is too long');
+      else if (bytes > storeTransferJsonBytesMax) this.#fail('decode', 'a text is too long');
       else this.#parts.whole(bytes, (text) => take(text.toString('utf8')));
     });
   }
 
-  #softly(work: () => void): void {
+  #catchDiskError(work: () => void): void {
     try {
       work();
     } catch (error) {
@@ -214,9 +214,9 @@ class StoreReceiver {
     this.#fail(code === 'ENOSPC' || code === 'EDQUOT' ? 'room' : 'save', message);
   }
 
-  #fail(kind: StoreRefusal['kind'], text: string): void {
-    if (this.#over) return;
-    this.#over = true;
+  #fail(kind: StoreTransferRejection['kind'], text: string): void {
+    if (this.#isDone) return;
+    this.#isDone = true;
     this.#parts.stop();
     this.#file?.drop();
     if (this.#delivery !== undefined) this.#inbox.ended(this.#delivery);

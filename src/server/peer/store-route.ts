@@ -9,17 +9,17 @@ import type { MemberId, Message } from '../../raft/types.ts';
 import type { HttpRequest, HttpResponse } from '../../wire/http.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
-import { storeTaken } from './store-format.ts';
-import type { StoreInbox } from './store-inbox.ts';
-import { receiveStore, type StoreRefusal } from './store-receiver.ts';
+import { storeAcceptedLine } from './store-format.ts';
+import type { StoreTransferInbox } from './store-inbox.ts';
+import { receiveStoreFiles, type StoreTransferRejection } from './store-receiver.ts';
 import type { HttpTransport } from './transport.ts';
 
 /** Time between two signs of life, ms. */
-const aliveMs = 5000;
-const statusOf: Readonly<Record<StoreRefusal['kind'], number>> = { decode: 400, type: 400, save: 500, aborted: 503, busy: 503, room: 507 };
+const keepaliveIntervalMs = 5000;
+const httpStatusByRejection: Readonly<Record<StoreTransferRejection['kind'], number>> = { decode: 400, type: 400, save: 500, aborted: 503, busy: 503, room: 507 };
 
-export interface TakeStoreOptions {
-  readonly inbox: StoreInbox;
+export interface StoreTransferHandlerOptions {
+  readonly inbox: StoreTransferInbox;
   readonly member: Pick<MemberFacade, 'clock' | 'log' | 'memberId'>;
   readonly metrics: PeerMetrics;
   readonly transport: Pick<HttpTransport, 'receive'>;
@@ -32,7 +32,7 @@ export interface TakeStoreOptions {
   readonly refuse: (status: number, text: string) => void;
 }
 
-export function takeStore(request: HttpRequest, response: HttpResponse, options: TakeStoreOptions): void {
+export function handleStoreTransfer(request: HttpRequest, response: HttpResponse, options: StoreTransferHandlerOptions): void {
   const { inbox, member, metrics, transport, from, headers, begins, refuse } = options;
   const { clock, log, memberId } = member;
   const fields = { 'local-member-id': memberId, 'remote-snapshot-sender-id': from };
@@ -41,12 +41,12 @@ export function takeStore(request: HttpRequest, response: HttpResponse, options:
   const counted = metrics.snapshot('receive');
   let alive: Timer | undefined;
   counted.begins(from);
-  receiveStore(request, inbox, {
+  receiveStoreFiles(request, inbox, {
     begins,
     arrived: (bytes) => {
       log.info('received the files of the store; building its index', { ...fields, size: humanBytes(bytes), took: took() });
       response.head(200, { 'content-type': 'text/plain; charset=utf-8', ...headers });
-      alive = clock.every(aliveMs, () => void response.write('\n'));
+      alive = clock.every(keepaliveIntervalMs, () => void response.write('\n'));
     },
     done: (refusal, message, bytes) => {
       alive?.cancel();
@@ -55,8 +55,8 @@ export function takeStore(request: HttpRequest, response: HttpResponse, options:
       const reason = refusal?.text ?? (message === undefined ? undefined : transport.receive(message));
       if (reason === undefined) log.info('received the store', { ...fields, size: humanBytes(bytes), took: took() });
       else log.warn('failed to receive the store', { ...fields, size: humanBytes(bytes), error: reason });
-      if (alive !== undefined) response.end(`\n${reason ?? storeTaken}\n`);
-      else if (refusal !== undefined) refuse(statusOf[refusal.kind], refusal.text);
+      if (alive !== undefined) response.end(`\n${reason ?? storeAcceptedLine}\n`);
+      else if (refusal !== undefined) refuse(httpStatusByRejection[refusal.kind], refusal.text);
     },
   });
 }

@@ -3,30 +3,30 @@
  * they are sent unchanged. Files that the member already has from an interrupted transfer are
  * omitted, and so is an index that it does not read.
  */
-import { type DiskFile, type DiskThread, uncachedBytesMin } from '../../base/disk.ts';
+import { type DiskFile, type DiskThread, pageCacheBypassBytesMin } from '../../base/disk.ts';
 import type { Message } from '../../raft/types.ts';
 import type { StoreFile, StoreFiles } from '../../store/backend.ts';
-import { checksumFor } from './file-checksum.ts';
-import { framedMessage } from './snapshot-sender.ts';
-import { framedJson, type HeldFiles, storePath, storeTaken, u32 } from './store-format.ts';
-import { type Upload, upload, type UploadAnswer, type UploadBody, type UploadDone, type UploadOptions } from './upload.ts';
+import { createFileChecksum } from './file-checksum.ts';
+import { lengthPrefixedRaftMessage } from './snapshot-sender.ts';
+import { lengthPrefixedJson, type PeerStoreInventory, storeTransferUrlPath, storeAcceptedLine, uint32Buffer } from './store-format.ts';
+import { type PeerUpload, uploadToPeer, type UploadResponse, type UploadBodyWriter, type UploadCallback, type PeerUploadOptions } from './upload.ts';
 
 /**
  * Bytes read and sent at a time: about 0.5 ms on the event loop. With smaller pieces, a busy machine
  * spends more time on waking up threads than on sending.
  */
-const pieceBytes = 1024 * 1024;
+const chunkBytes = 1024 * 1024;
 /**
  * Longest time for which a transfer keeps files on the disk that a rewrite has replaced, ms. The
  * next attempt goes on from there.
  */
-export const sendMsMax = 60 * 60 * 1000;
+export const storeTransferMsMax = 60 * 60 * 1000;
 
-export interface StoreSendOptions extends Pick<UploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
+export interface StoreSendOptions extends Pick<PeerUploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
   readonly message: Message;
   readonly files: StoreFiles;
   /** What the member has already. */
-  readonly held: HeldFiles;
+  readonly held: PeerStoreInventory;
   readonly thread: DiskThread;
 }
 
@@ -34,11 +34,11 @@ export interface StoreSendOptions extends Pick<UploadOptions, 'own' | 'client' |
  * Sends the files and releases them. Calls `done` once; without an error when the peer has
  * answered, with 204 when it can use the store.
  */
-export function sendStore({ message, files, held, thread, ...common }: StoreSendOptions, done: UploadDone): Upload {
-  const body = (to: UploadBody): Promise<void> => writeStore(to, { message, files, held, thread });
-  return upload(
-    { ...common, path: storePath, body, close: () => files.release(), answersSlowly: true, msMax: sendMsMax },
-    (error, bytes, answer) => done(error, bytes, answer === undefined ? undefined : outcomeOf(answer)),
+export function sendStoreFiles({ message, files, held, thread, ...common }: StoreSendOptions, done: UploadCallback): PeerUpload {
+  const body = (to: UploadBodyWriter): Promise<void> => writeStoreTransferBody(to, { message, files, held, thread });
+  return uploadToPeer(
+    { ...common, path: storeTransferUrlPath, body, close: () => files.release(), answersSlowly: true, msMax: storeTransferMsMax },
+    (error, bytes, answer) => done(error, bytes, answer === undefined ? undefined : parseTransferOutcome(answer)),
   );
 }
 
@@ -46,15 +46,15 @@ export function sendStore({ message, files, held, thread, ...common }: StoreSend
  * While the member builds the index it answers with status 200 and signs of life. The last line is
  * the outcome.
  */
-function outcomeOf({ status, text }: UploadAnswer): UploadAnswer {
+function parseTransferOutcome({ status, text }: UploadResponse): UploadResponse {
   if (status !== 200) return { status, text };
   const last = text.trim().split('\n').at(-1) ?? '';
-  return last === storeTaken ? { status: 204, text: '' } : { status: 500, text: last };
+  return last === storeAcceptedLine ? { status: 204, text: '' } : { status: 500, text: last };
 }
 
 /** @throws DiskError, StoreClosedError */
-export async function writeStore(
-  to: UploadBody,
+export async function writeStoreTransferBody(
+  to: UploadBodyWriter,
   { message, files, held, thread }: Pick<StoreSendOptions, 'message' | 'files' | 'held' | 'thread'>,
 ): Promise<void> {
   const wanted = files.files.filter(({ indexLayout = 0 }) => indexLayout <= held.index);
@@ -62,23 +62,23 @@ export async function writeStore(
   const sent = wanted.filter((f) => !kept.includes(f));
   // Otherwise the index would grow until the end of the transfer, since its old pages are kept.
   for (const file of files.files) if (!wanted.includes(file)) file.release?.();
-  await to.write(framedMessage(message));
+  await to.write(lengthPrefixedRaftMessage(message));
   const bytes = sent.reduce((sum, f) => sum + f.bytesAbout, 0);
-  await to.write(framedJson({ bytes, kept: kept.map((f) => f.name) }));
-  const reader = new PieceReader(thread);
+  await to.write(lengthPrefixedJson({ bytes, kept: kept.map((f) => f.name) }));
+  const reader = new ChunkReader(thread);
   for (const file of sent) {
     if (to.isOver) return;
-    await writeFile(to, file, reader, bytes >= uncachedBytesMin && file.indexLayout === undefined);
+    await writeFile(to, file, reader, bytes >= pageCacheBypassBytesMin && file.indexLayout === undefined);
     file.release?.();
   }
-  await to.write(u32(0));
+  await to.write(uint32Buffer(0));
 }
 
-async function writeFile(to: UploadBody, from: StoreFile, reader: PieceReader, uncached: boolean): Promise<void> {
+async function writeFile(to: UploadBodyWriter, from: StoreFile, reader: ChunkReader, uncached: boolean): Promise<void> {
   const { file, bytes } = from.open();
   try {
-    await to.write(framedJson({ name: from.name, bytes }));
-    const checksum = checksumFor(from.name);
+    await to.write(lengthPrefixedJson({ name: from.name, bytes }));
+    const checksum = createFileChecksum(from.name);
     let next = reader.read(file, 0, bytes, uncached);
     for (let at = 0; at < bytes;) {
       const piece = await next;
@@ -89,7 +89,7 @@ async function writeFile(to: UploadBody, from: StoreFile, reader: PieceReader, u
       checksum.push(piece);
       await to.write(piece, () => reader.giveBack(piece));
     }
-    await to.write(u32(checksum.value));
+    await to.write(uint32Buffer(checksum.value));
     from.sum = { bytes, crc: checksum.value };
   } finally {
     file.close();
@@ -101,7 +101,7 @@ function isSame(a: StoreFile['sum'], b: StoreFile['sum']): boolean {
 }
 
 /** Reads pieces on a disk thread, into buffers that are used again. */
-class PieceReader {
+class ChunkReader {
   readonly #thread: DiskThread;
   readonly #free: Buffer[] = [];
 
@@ -111,8 +111,8 @@ class PieceReader {
 
   /** The piece at `position`, shorter at the end of the `bytes` of the file. */
   read(file: DiskFile, position: number, bytes: number, uncached: boolean): Promise<Buffer> {
-    const length = Math.min(pieceBytes, bytes - position);
-    const into = (this.#free.pop() ?? Buffer.allocUnsafeSlow(pieceBytes)).subarray(0, length);
+    const length = Math.min(chunkBytes, bytes - position);
+    const into = (this.#free.pop() ?? Buffer.allocUnsafeSlow(chunkBytes)).subarray(0, length);
     const read = new Promise<Buffer>((resolve, reject) => {
       this.#thread.submit([{ kind: 'read', file, into, position, uncached }], (error) => {
         if (error === undefined) resolve(into);

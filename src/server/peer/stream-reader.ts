@@ -6,11 +6,11 @@ import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
-import { idText } from '../membership/ids.ts';
-import { type OwnIdentity, ownHeaders, servesStreams } from './compatibility.ts';
-import { decoderOf } from './framing.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import { type LocalMemberIdentity, peerIdentityHeaders, versionSupportsStreams } from './compatibility.ts';
+import { createPeerStreamDecoder } from './framing.ts';
 import type { PeerClient } from './peer-client.ts';
-import { type StreamKind, streamNames } from './stream-writer.ts';
+import { type PeerStreamKind, peerStreamLogNames } from './stream-writer.ts';
 
 /** Shortest interval between two connections for one stream, ms. */
 const redialMs = 100;
@@ -25,9 +25,9 @@ const silentMaxMs = 60_000;
 /** Bytes that are read from the body of a refusal. */
 const refusalBytesMax = 1024;
 
-export interface StreamReaderOptions {
-  readonly kind: StreamKind;
-  readonly own: OwnIdentity;
+export interface PeerStreamReaderOptions {
+  readonly kind: PeerStreamKind;
+  readonly own: LocalMemberIdentity;
   readonly peer: MemberId;
   readonly client: PeerClient;
   readonly clock: Clock;
@@ -45,8 +45,8 @@ export interface StreamReaderOptions {
   readonly onRemoved: () => void;
 }
 
-export class StreamReader {
-  readonly #options: StreamReaderOptions;
+export class PeerStreamReader {
+  readonly #options: PeerStreamReaderOptions;
   #request: ClientRequest | undefined;
   #watch: Timer | undefined;
   #redial: Timer | undefined;
@@ -56,12 +56,12 @@ export class StreamReader {
   #redialMs = redialMs;
   #stopped = false;
   /** The last logged error, so that a peer that is down is logged only once. */
-  #told = '';
+  #logged = '';
 
   /** Whether the stream is open, and not silent. */
   isOpen = false;
 
-  constructor(options: StreamReaderOptions) {
+  constructor(options: PeerStreamReaderOptions) {
     this.#options = options;
   }
 
@@ -102,12 +102,12 @@ export class StreamReader {
       const wait = Math.max(0, this.#dialledMs + this.#redialMs - clock.mono());
       this.#redial = clock.after(wait, () => this.#dial());
     };
-    const dialling = `dial ${idText(peer)} on ${streamNames[kind]}`;
+    const dialling = `dial ${formatIdAsHex(peer)} on ${peerStreamLogNames[kind]}`;
     try {
       request = client.open(url, {
         method: 'GET',
-        path: `/raft/stream/${kind}/${idText(own.memberId)}`,
-        headers: { ...ownHeaders(own), 'X-Raft-To': idText(peer) },
+        path: `/raft/stream/${kind}/${formatIdAsHex(own.memberId)}`,
+        headers: { ...peerIdentityHeaders(own), 'X-Raft-To': formatIdAsHex(peer) },
       });
     } catch (error) {
       fail(dialling, error instanceof Error ? error.message : String(error));
@@ -155,7 +155,7 @@ export class StreamReader {
       this.#dial();
     });
     let connected = false;
-    const reading = `read ${streamNames[kind]}`;
+    const reading = `read ${peerStreamLogNames[kind]}`;
     request.on('error', (error) => fail(connected ? reading : dialling, error.message));
     request.on('response', (response) => {
       heardMs = clock.mono();
@@ -166,14 +166,14 @@ export class StreamReader {
         return;
       }
       const version = response.headers['x-server-version'];
-      if (!servesStreams(typeof version === 'string' ? version : undefined)) {
+      if (!versionSupportsStreams(typeof version === 'string' ? version : undefined)) {
         fail(dialling, 'stream type is unsupported by the peer');
         return;
       }
       connected = true;
       this.#dropSilent?.();
       this.#connected();
-      const decoder = decoderOf(kind, { local: own.memberId, remote: peer });
+      const decoder = createPeerStreamDecoder(kind, { local: own.memberId, remote: peer });
       response.on('data', (chunk: Buffer) => {
         if (over) return;
         if (drop === undefined && stoodStill()) {
@@ -197,11 +197,11 @@ export class StreamReader {
 
   #connected(): void {
     const { log, kind, own, peer, onUp } = this.#options;
-    this.#told = '';
+    this.#logged = '';
     this.isOpen = true;
     onUp();
     log.info('established TCP streaming connection with remote peer', {
-      'stream-reader-type': streamNames[kind],
+      'stream-reader-type': peerStreamLogNames[kind],
       'local-member-id': own.memberId,
       'remote-peer-id': peer,
     });
@@ -211,10 +211,10 @@ export class StreamReader {
     const { log, kind, own, peer, onDown } = this.#options;
     this.isOpen = false;
     onDown(what, error);
-    if (this.#told === error) return;
-    this.#told = error;
+    if (this.#logged === error) return;
+    this.#logged = error;
     log.warn('lost TCP streaming connection with remote peer', {
-      'stream-reader-type': streamNames[kind],
+      'stream-reader-type': peerStreamLogNames[kind],
       'local-member-id': own.memberId,
       'remote-peer-id': peer,
       error,
@@ -236,7 +236,7 @@ export class StreamReader {
         onRemoved();
         done('the member has been permanently removed from the cluster');
       } else if (status === 412) {
-        if (this.#told !== reason) {
+        if (this.#logged !== reason) {
           log.warn('request sent was ignored by remote peer', {
             'local-member-id': own.memberId,
             'remote-peer-id': peer,

@@ -6,12 +6,12 @@ import type { Clock } from '../../base/clock.ts';
 import { failpoint } from '../../base/failpoint.ts';
 import { type Message, MessageType } from '../../raft/types.ts';
 import type { HttpResponse } from '../../wire/http.ts';
-import { encoderOf, type StreamEncoder } from './framing.ts';
+import { createPeerStreamEncoder, type PeerStreamEncoder } from './framing.ts';
 
-export type StreamKind = 'message' | 'msgapp';
+export type PeerStreamKind = 'message' | 'msgapp';
 
 /** etcd's names of the streams in logs. */
-export const streamNames: Readonly<Record<StreamKind, string>> = { message: 'stream Message', msgapp: 'stream MsgApp v2' };
+export const peerStreamLogNames: Readonly<Record<PeerStreamKind, string>> = { message: 'stream Message', msgapp: 'stream MsgApp v2' };
 
 /**
  * Maximum number of unsent bytes per peer; above this, messages are dropped as if the network had
@@ -20,13 +20,13 @@ export const streamNames: Readonly<Record<StreamKind, string>> = { message: 'str
  */
 const bufferedBytesMax = 32 * 1024 * 1024;
 
-interface Attached {
+interface AttachedStream {
   readonly response: HttpResponse;
-  readonly encoder: StreamEncoder;
+  readonly encoder: PeerStreamEncoder;
 }
 
-export interface StreamWriterOptions {
-  readonly kind: StreamKind;
+export interface PeerStreamWriterOptions {
+  readonly kind: PeerStreamKind;
   readonly clock: Clock;
   /** A peer that accepts no data for this long, ms, is disconnected. */
   readonly writeTimeoutMs: number;
@@ -35,15 +35,15 @@ export interface StreamWriterOptions {
   readonly onSent: (bytes: number) => void;
 }
 
-export class StreamWriter {
-  readonly kind: StreamKind;
-  readonly #options: StreamWriterOptions;
-  #attached: Attached | undefined;
+export class PeerStreamWriter {
+  readonly kind: PeerStreamKind;
+  readonly #options: PeerStreamWriterOptions;
+  #attached: AttachedStream | undefined;
   /** Bytes that would be buffered if the peer had accepted nothing since the last check. */
   #offeredBytes = 0;
-  #movedMs = 0;
+  #lastProgressMs = 0;
 
-  constructor(options: StreamWriterOptions) {
+  constructor(options: PeerStreamWriterOptions) {
     this.kind = options.kind;
     this.#options = options;
   }
@@ -55,9 +55,9 @@ export class StreamWriter {
   /** Replaces the previous stream. The response's headers have already been sent. */
   attach(response: HttpResponse): void {
     this.#attached?.response.abort();
-    this.#attached = { response, encoder: encoderOf(this.kind) };
+    this.#attached = { response, encoder: createPeerStreamEncoder(this.kind) };
     this.#offeredBytes = 0;
-    this.#movedMs = this.#options.clock.mono();
+    this.#lastProgressMs = this.#options.clock.mono();
     this.#options.onUp();
     this.heartbeat();
   }
@@ -95,9 +95,9 @@ export class StreamWriter {
     const now = this.#options.clock.mono();
     const buffered = attached.response.bufferedBytes;
     // The buffer of a healthy stream need not shrink: with TLS, the last write is nearly always in it.
-    if (buffered === 0 || buffered < this.#offeredBytes) this.#movedMs = now;
+    if (buffered === 0 || buffered < this.#offeredBytes) this.#lastProgressMs = now;
     this.#offeredBytes = buffered;
-    if (now - this.#movedMs > this.#options.writeTimeoutMs) {
+    if (now - this.#lastProgressMs > this.#options.writeTimeoutMs) {
       this.close('i/o timeout');
       return;
     }

@@ -8,39 +8,39 @@ import { humanBytes } from '../../base/human-bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
-import type { LeaseInfo, MemberDone } from '../consensus/facade.ts';
-import type { PeerAddress, PeerHash, PeerLink, PeerTransport, PeerVersion, StoreSource } from '../consensus/peer-transport.ts';
+import type { LeaseInfo, MemberChangeCallback } from '../consensus/facade.ts';
+import type { PeerAddress, PeerKvHash, PeerReachability, PeerTransport, PeerVersion, SnapshotTransferSource } from '../consensus/peer-transport.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import type { BackendView, CorruptError, Revision, StoreFiles } from '../../store/backend.ts';
+import type { BackendView, StoreCorruptError, Revision, StoreFiles } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
-import { formatVersion } from '../../store/revlog/format.ts';
+import { revlogFormatVersion } from '../../store/revlog/format.ts';
 import type { HttpResponse } from '../../wire/http.ts';
-import type { OwnIdentity } from './compatibility.ts';
-import type { NewestWrite } from './newest-write.ts';
+import type { LocalMemberIdentity } from './compatibility.ts';
+import type { PeerNewestWrite } from './newest-write.ts';
 import { PeerClient, type PeerDialTls } from './peer-client.ts';
-import type { Standing } from './removal-notices.ts';
+import type { PartitionReport } from './removal-notices.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
-import { Peer, type PeerOptions, Remote, type Target } from './peer.ts';
+import { Peer, type PeerOptions, SendOnlyPeer, type RaftMessageTarget } from './peer.ts';
 import {
-  askStanding,
-  askHash,
-  askHeldFiles,
-  askMembers,
-  askPromotion,
-  askRenewal,
-  askRevision,
-  askRevisionTimes,
-  askRow,
-  askTimeToLive,
-  askVersion,
+  fetchPartitionReport,
+  fetchPeerHashKv,
+  fetchPeerStoreInventory,
+  fetchPeerMembers,
+  forwardMemberPromote,
+  forwardLeaseRenew,
+  fetchPeerRevision,
+  fetchPeerRevisionTimes,
+  fetchPeerRow,
+  forwardLeaseTimeToLive,
+  fetchPeerVersion,
 } from './questions.ts';
-import { peerLookup } from './resolve.ts';
-import { SendRate } from './send-rate.ts';
+import { createPeerDnsLookup } from './resolve.ts';
+import { SnapshotSendRateLimiter } from './send-rate.ts';
 import { sendSnapshot } from './snapshot-sender.ts';
-import type { HeldFiles } from './store-format.ts';
-import { sendStore } from './store-sender.ts';
-import type { StreamKind } from './stream-writer.ts';
-import type { Upload, UploadAnswer, UploadDone } from './upload.ts';
+import type { PeerStoreInventory } from './store-format.ts';
+import { sendStoreFiles } from './store-sender.ts';
+import type { PeerStreamKind } from './stream-writer.ts';
+import type { PeerUpload, UploadResponse, UploadCallback } from './upload.ts';
 
 /**
  * Maximum number of concurrent snapshots with a database; further ones are refused, and raft tries
@@ -63,11 +63,11 @@ export interface TransportEvents {
   /** Called each time a peer reports that this member was removed from the cluster. */
   removed(from: MemberId): void;
   /** A row of a snapshot could not be read. */
-  damaged(error: CorruptError): void;
+  damaged(error: StoreCorruptError): void;
 }
 
 export interface HttpTransportOptions {
-  readonly own: OwnIdentity;
+  readonly own: LocalMemberIdentity;
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: PeerMetrics;
@@ -86,21 +86,21 @@ export interface HttpTransportOptions {
 }
 
 export class HttpTransport implements PeerTransport {
-  readonly own: OwnIdentity;
+  readonly own: LocalMemberIdentity;
   readonly #options: HttpTransportOptions;
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #lookup: LookupFunction;
   readonly #peers = new Map<MemberId, Peer>();
-  readonly #remotes = new Map<MemberId, Remote>();
+  readonly #remotes = new Map<MemberId, SendOnlyPeer>();
   /** Removed members whose messages were refused, so that each is logged once. */
   readonly #refusedSenders = new Set<MemberId>();
-  readonly #snapshots = new Set<Upload>();
+  readonly #snapshots = new Set<PeerUpload>();
   /** Members that have refused the files of the store: they get rows the next time. */
   readonly #getRows = new Set<MemberId>();
-  readonly #rate: SendRate;
+  readonly #rate: SnapshotSendRateLimiter;
   readonly #heartbeat: Timer;
-  readonly #touched = new Set<Target>();
+  readonly #touched = new Set<RaftMessageTarget>();
   #events: TransportEvents | undefined;
   #stopped = false;
 
@@ -109,8 +109,8 @@ export class HttpTransport implements PeerTransport {
     this.own = options.own;
     this.#log = options.log;
     this.#clock = options.clock;
-    this.#rate = new SendRate(options.clock, options.sendBytesPerSecond ?? 0);
-    this.#lookup = peerLookup(() => options.clock.mono());
+    this.#rate = new SnapshotSendRateLimiter(options.clock, options.sendBytesPerSecond ?? 0);
+    this.#lookup = createPeerDnsLookup(() => options.clock.mono());
     this.#heartbeat = options.clock.every(options.readTimeoutMs / 3, () => {
       for (const p of this.#peers.values()) p.heartbeat();
     });
@@ -125,7 +125,7 @@ export class HttpTransport implements PeerTransport {
     if (this.#stopped) return;
     for (let i = 0; i < messages.length; i++) {
       const m = messages[i] as Message;
-      if (m.to === 0n || isOutdone(messages, i)) continue;
+      if (m.to === 0n || isSuperseded(messages, i)) continue;
       const target = this.#peers.get(m.to) ?? this.#remotes.get(m.to);
       if (target === undefined) {
         if (this.#log.debugEnabled)
@@ -143,7 +143,7 @@ export class HttpTransport implements PeerTransport {
   sendSnapshot(message: Message, view: BackendView): void {
     const { own } = this;
     const clock = this.#clock;
-    const peer = this.#freePeer(message.to);
+    const peer = this.#peerReadyForSnapshot(message.to);
     if (peer === undefined) {
       view.release();
       this.#refuseSnapshot(message.to);
@@ -158,15 +158,15 @@ export class HttpTransport implements PeerTransport {
    * Sends the store's files if the member can read them: an etcd or an older release gets rows, as
    * does a member that has refused them.
    */
-  sendStore(to: MemberId, source: StoreSource): void {
+  sendStore(to: MemberId, source: SnapshotTransferSource): void {
     const { own } = this;
-    const peer = this.#freePeer(to);
+    const peer = this.#peerReadyForSnapshot(to);
     const thread = this.#options.storeThread?.();
     if (peer === undefined) return this.#refuseSnapshot(to);
     if (thread === undefined || this.#getRows.delete(to)) return source.asRows();
-    askHeldFiles(peer.client, { own, timeoutMs: this.#options.requestTimeoutMs }, (held) => {
+    fetchPeerStoreInventory(peer.client, { own, timeoutMs: this.#options.requestTimeoutMs }, (held) => {
       if (this.#stopped) return;
-      if (held === 'unknown' || (held !== undefined && held.format < formatVersion)) return source.asRows();
+      if (held === 'unknown' || (held !== undefined && held.format < revlogFormatVersion)) return source.asRows();
       if (held === undefined || held.isBusy) return this.#refuseSnapshot(to, storeRetryMs);
       source.files().then(
         ({ message, files }) => this.#sendFiles(message, files, held, thread),
@@ -178,27 +178,27 @@ export class HttpTransport implements PeerTransport {
     });
   }
 
-  #sendFiles(message: Message, files: StoreFiles, held: HeldFiles, thread: DiskThread): void {
+  #sendFiles(message: Message, files: StoreFiles, held: PeerStoreInventory, thread: DiskThread): void {
     const { to } = message;
-    const peer = this.#freePeer(to);
+    const peer = this.#peerReadyForSnapshot(to);
     if (peer === undefined) {
       files.release();
       return this.#refuseSnapshot(to);
     }
     const common = { own: this.own, client: peer.client, clock: this.#clock, rate: this.#rate };
     this.#track(peer, message, (done) =>
-      sendStore({ ...common, message, files, held, thread }, (error, bytes, answer) => {
+      sendStoreFiles({ ...common, message, files, held, thread }, (error, bytes, answer) => {
         // If the member cannot use the files, or a file has a place that cannot be read here, the
         // member gets rows the next time. One without room, or with another transfer, does not want
         // those either.
-        if (error instanceof DiskError || (answer !== undefined && !isTaken(answer) && !isLater(answer))) this.#getRows.add(to);
+        if (error instanceof DiskError || (answer !== undefined && !isSnapshotAccepted(answer) && !isRetryLater(answer))) this.#getRows.add(to);
         done(error, bytes, answer);
       }),
     );
   }
 
   /** The peer, if it can get a snapshot now. */
-  #freePeer(id: MemberId): Peer | undefined {
+  #peerReadyForSnapshot(id: MemberId): Peer | undefined {
     return this.#stopped || this.#snapshots.size >= snapshotsMax ? undefined : this.#peers.get(id);
   }
 
@@ -210,7 +210,7 @@ export class HttpTransport implements PeerTransport {
   }
 
   /** Begins to send a snapshot, and tells the log, the metrics and raft what becomes of it. */
-  #track(peer: Peer, message: Message, begin: (done: UploadDone) => Upload): void {
+  #track(peer: Peer, message: Message, begin: (done: UploadCallback) => PeerUpload): void {
     const clock = this.#clock;
     const metrics = this.#options.metrics.snapshot('send');
     const start = clock.mono();
@@ -219,7 +219,7 @@ export class HttpTransport implements PeerTransport {
     metrics.begins(message.to);
     const sending = begin((error, bytes, answer) => {
       this.#snapshots.delete(sending);
-      const ok = answer !== undefined && isTaken(answer);
+      const ok = answer !== undefined && isSnapshotAccepted(answer);
       metrics.ends(message.to, ok, (clock.mono() - start) / 1000);
       if (ok) {
         this.#options.metrics.sent(message.to, bytes);
@@ -234,7 +234,7 @@ export class HttpTransport implements PeerTransport {
         if (answer?.status === 403 && answer.text.includes('removed member')) this.#removed(message.to);
         this.#events?.reportUnreachable(message.to);
       }
-      if (answer !== undefined && isLater(answer)) this.#refuseSnapshot(message.to, storeRetryMs);
+      if (answer !== undefined && isRetryLater(answer)) this.#refuseSnapshot(message.to, storeRetryMs);
       else this.#events?.reportSnapshot(message.to, ok);
     });
     this.#snapshots.add(sending);
@@ -263,7 +263,7 @@ export class HttpTransport implements PeerTransport {
         this.#remotes.delete(oldest);
       }
     }
-    this.#remotes.set(id, new Remote(this.#peerOptions(id, peerUrls)));
+    this.#remotes.set(id, new SendOnlyPeer(this.#peerOptions(id, peerUrls)));
     this.#log.info('added new remote peer', { 'local-member-id': this.own.memberId, 'remote-peer-id': id, 'remote-peer-urls': peerUrls });
   }
 
@@ -293,12 +293,12 @@ export class HttpTransport implements PeerTransport {
     return this.#peers.get(id)?.status.since;
   }
 
-  linkWith(id: MemberId): PeerLink {
+  linkWith(id: MemberId): PeerReachability {
     return this.#peers.get(id)?.link ?? { reaches: false, isReached: false };
   }
 
   /** Whether the peer could be reached since this member started, or since the peer was added. */
-  hasMet(id: MemberId): boolean {
+  hasEverConnected(id: MemberId): boolean {
     return this.#peers.get(id)?.status.wasUp === true;
   }
 
@@ -307,17 +307,17 @@ export class HttpTransport implements PeerTransport {
   }
 
   /** Connects a stream that a peer has requested; its headers have already been sent. */
-  attach(id: MemberId, kind: StreamKind, response: HttpResponse): void {
+  attach(id: MemberId, kind: PeerStreamKind, response: HttpResponse): void {
     this.#peers.get(id)?.attach(kind, response);
   }
 
-  detach(id: MemberId, kind: StreamKind, response: HttpResponse): void {
+  detach(id: MemberId, kind: PeerStreamKind, response: HttpResponse): void {
     this.#peers.get(id)?.detach(kind, response, 'the peer closed the stream');
   }
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
     const ask = (peer: Peer, answer: (version: PeerVersion | undefined) => void): void =>
-      askVersion(peer.client, this.#options.writeTimeoutMs, (version, error) => {
+      fetchPeerVersion(peer.client, this.#options.writeTimeoutMs, (version, error) => {
         if (version === undefined && !this.#stopped) {
           const address = `${peer.client.urls[0] ?? ''}/version`;
           this.#log.warn('failed to reach the peer URL', { address, 'remote-member-id': peer.id, error });
@@ -325,29 +325,29 @@ export class HttpTransport implements PeerTransport {
         }
         answer(version);
       });
-    this.#askEach(this.#peers, ask, done);
+    this.#queryEach(this.#peers, ask, done);
   }
 
-  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerHash | undefined>) => void, members?: readonly PeerAddress[]): void {
-    if (members === undefined) return this.#askEach(this.#peers, (peer, answer) => this.#hashOf(peer, rev, answer), done);
-    const ask = (urls: readonly string[], answer: (hash: PeerHash | undefined) => void): void => {
+  hashes(rev: number, done: (hashes: ReadonlyMap<MemberId, PeerKvHash | undefined>) => void, members?: readonly PeerAddress[]): void {
+    if (members === undefined) return this.#queryEach(this.#peers, (peer, answer) => this.#requestHash(peer, rev, answer), done);
+    const ask = (urls: readonly string[], answer: (hash: PeerKvHash | undefined) => void): void => {
       const client = this.#clientFor(urls);
-      this.#hashOf({ client }, rev, (hash) => {
+      this.#requestHash({ client }, rev, (hash) => {
         client.close();
         answer(hash);
       });
     };
-    this.#askEach(new Map(members.map((m) => [m.id, m.peerUrls])), ask, done);
+    this.#queryEach(new Map(members.map((m) => [m.id, m.peerUrls])), ask, done);
   }
 
-  hashAt(id: MemberId, rev: number, done: (hash: PeerHash | undefined) => void): void {
+  hashAt(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void {
     const peer = this.#peers.get(id);
     if (peer === undefined) this.#clock.defer(() => done(undefined));
-    else this.#hashOf(peer, rev, done);
+    else this.#requestHash(peer, rev, done);
   }
 
-  #hashOf({ client }: Pick<Peer, 'client'>, rev: number, done: (hash: PeerHash | undefined) => void): void {
-    askHash(client, { rev, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs }, done);
+  #requestHash({ client }: Pick<Peer, 'client'>, rev: number, done: (hash: PeerKvHash | undefined) => void): void {
+    fetchPeerHashKv(client, { rev, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs }, done);
   }
 
   revisions(
@@ -367,7 +367,7 @@ export class HttpTransport implements PeerTransport {
         next();
       };
       if (peer.status.since === undefined) answered(undefined);
-      else askRevision(peer.client, { ...options, from: from(peer.id) }, answered);
+      else fetchPeerRevision(peer.client, { ...options, from: from(peer.id) }, answered);
     };
     next();
   }
@@ -375,7 +375,7 @@ export class HttpTransport implements PeerTransport {
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
     const options = { own: this.own, revision, timeoutMs: this.#options.requestTimeoutMs };
     for (const peer of this.#peers.values())
-      askRow(peer.client, options, (copy) => {
+      fetchPeerRow(peer.client, options, (copy) => {
         if (!this.#stopped && copy !== undefined) each(copy || undefined);
       });
   }
@@ -383,7 +383,7 @@ export class HttpTransport implements PeerTransport {
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | 'unknown' | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));
-    else askRevisionTimes(client, { from, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs }, done);
+    else fetchPeerRevisionTimes(client, { from, clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs }, done);
   }
 
   /**
@@ -391,13 +391,13 @@ export class HttpTransport implements PeerTransport {
    *
    * @param from  see `PeerTransport.revisions`
    */
-  newestWrite(id: MemberId, from: number, done: (newest: NewestWrite | undefined) => void): void {
+  newestWrite(id: MemberId, from: number, done: (newest: PeerNewestWrite | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) return this.#clock.defer(() => done(undefined));
     const options = { clusterId: this.own.clusterId, timeoutMs: this.#options.requestTimeoutMs };
-    askRevision(client, { ...options, from }, (revision) => {
+    fetchPeerRevision(client, { ...options, from }, (revision) => {
       if (revision === undefined) return done(undefined);
-      askRow(client, { own: this.own, revision: { main: revision, sub: 0 }, timeoutMs: options.timeoutMs }, (row) =>
+      fetchPeerRow(client, { own: this.own, revision: { main: revision, sub: 0 }, timeoutMs: options.timeoutMs }, (row) =>
         this.revisionTimes(id, Number.MAX_SAFE_INTEGER, (times) =>
           done({ revision, row: row || undefined, times: times === 'unknown' ? undefined : times }),
         ),
@@ -405,7 +405,7 @@ export class HttpTransport implements PeerTransport {
     });
   }
 
-  #askEach<P, T>(
+  #queryEach<P, T>(
     peers: ReadonlyMap<MemberId, P>,
     ask: (peer: P, answer: (value: T | undefined) => void) => void,
     done: (all: ReadonlyMap<MemberId, T | undefined>) => void,
@@ -422,23 +422,23 @@ export class HttpTransport implements PeerTransport {
   }
 
   /** Asks a peer for the members that it knows. */
-  membersBy(id: MemberId, done: (members: readonly ClusterMember[] | undefined) => void): void {
+  requestMembers(id: MemberId, done: (members: readonly ClusterMember[] | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));
-    else askMembers(client, this.#options.writeTimeoutMs, done);
+    else fetchPeerMembers(client, this.#options.writeTimeoutMs, done);
   }
 
-  /** See `askStanding`. */
-  standingOf(id: MemberId, done: (standing: Standing | undefined) => void): void {
+  /** See `fetchPartitionReport`. */
+  requestPartitionReport(id: MemberId, done: (standing: PartitionReport | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));
-    else askStanding(client, this.#options.writeTimeoutMs, done);
+    else fetchPartitionReport(client, this.#options.writeTimeoutMs, done);
   }
 
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
     const client = this.#peers.get(leader)?.client;
     if (client === undefined) this.#clock.defer(() => done(errors.noLeader, 0));
-    else askRenewal(client, { id, timeoutMs: this.#options.requestTimeoutMs }, done);
+    else forwardLeaseRenew(client, { id, timeoutMs: this.#options.requestTimeoutMs }, done);
   }
 
   leaseTimeToLive(
@@ -449,13 +449,13 @@ export class HttpTransport implements PeerTransport {
   ): void {
     const client = this.#peers.get(leader)?.client;
     if (client === undefined) this.#clock.defer(() => done(errors.noLeader, undefined));
-    else askTimeToLive(client, { id, withKeys, timeoutMs: this.#options.requestTimeoutMs }, done);
+    else forwardLeaseTimeToLive(client, { id, withKeys, timeoutMs: this.#options.requestTimeoutMs }, done);
   }
 
-  promoteMember(leader: MemberId, id: MemberId, done: MemberDone): void {
+  promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
     const client = this.#peers.get(leader)?.client;
     if (client === undefined) this.#clock.defer(() => done(errors.noLeader, undefined));
-    else askPromotion(client, { id, timeoutMs: this.#options.requestTimeoutMs }, done);
+    else forwardMemberPromote(client, { id, timeoutMs: this.#options.requestTimeoutMs }, done);
   }
 
   stop(): void {
@@ -468,18 +468,18 @@ export class HttpTransport implements PeerTransport {
   }
 
   /** Handles a received message; returns why it was refused, or undefined. */
-  receive(m: Message): Refusal | undefined {
+  receive(m: Message): RaftMessageRejection | undefined {
     const events = this.#events;
-    if (events === undefined || this.#stopped) return notRunning;
+    if (events === undefined || this.#stopped) return raftNotRunningMessage;
     if (events.isRemoved(m.from)) {
       if (!this.#refusedSenders.has(m.from))
         this.#log.warn('rejected Raft message from removed member', { 'local-member-id': this.own.memberId, 'removed-member-id': m.from });
       this.#refusedSenders.add(m.from);
-      return removedSender;
+      return removedSenderMessage;
     }
     if (m.to !== this.own.memberId) {
       this.#log.warn('rejected Raft message to mismatch member', { 'local-member-id': this.own.memberId, 'mismatch-member-id': m.to });
-      return otherReceiver;
+      return wrongReceiverMessage;
     }
     events.step(m);
     return undefined;
@@ -519,26 +519,26 @@ export class HttpTransport implements PeerTransport {
 }
 
 /** Whether the member has the whole snapshot. */
-function isTaken({ status }: UploadAnswer): boolean {
+function isSnapshotAccepted({ status }: UploadResponse): boolean {
   return status === 204;
 }
 
 /** Whether the member can take no store just now: it has another one to finish, or no room. */
-function isLater({ status }: UploadAnswer): boolean {
+function isRetryLater({ status }: UploadResponse): boolean {
   return status === 503 || status === 507;
 }
 
-export const notRunning = 'raft is not running';
-export const removedSender = 'cannot process message from removed member';
-export const otherReceiver = 'cannot process message to mismatch member';
+export const raftNotRunningMessage = 'raft is not running';
+export const removedSenderMessage = 'cannot process message from removed member';
+export const wrongReceiverMessage = 'cannot process message to mismatch member';
 /** Why a message was refused. */
-export type Refusal = typeof notRunning | typeof removedSender | typeof otherReceiver;
+export type RaftMessageRejection = typeof raftNotRunningMessage | typeof removedSenderMessage | typeof wrongReceiverMessage;
 
 /**
  * Whether a later message of the same turn makes this one unnecessary: if there are several
  * acknowledgements, only the last one counts. A rejection requests something, so it is kept.
  */
-function isOutdone(messages: readonly Message[], at: number): boolean {
+function isSuperseded(messages: readonly Message[], at: number): boolean {
   const m = messages[at] as Message;
   if (m.type !== MessageType.MsgAppResp || m.reject) return false;
   const next = messages[at + 1];

@@ -4,35 +4,35 @@
  */
 import type { ClientRequest } from 'node:http';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { type OwnIdentity, ownHeaders } from './compatibility.ts';
+import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
 import type { PeerClient } from './peer-client.ts';
-import type { SendRate } from './send-rate.ts';
+import type { SnapshotSendRateLimiter } from './send-rate.ts';
 
 /**
  * How long a peer may accept no data, or not answer after the last byte, ms. Meanwhile, what is
  * sent occupies disk space.
  */
-const stalledMs = 60_000;
+const stallTimeoutMs = 60_000;
 /** Time for the body of the answer after its headers, ms. */
-const answerMs = 5000;
+const responseTimeoutMs = 5000;
 /** Characters of the answer that are kept. */
-const answerChars = 1024;
+const responseCharsMax = 1024;
 
-export interface Upload {
+export interface PeerUpload {
   cancel(): void;
 }
 
 /** What the peer answered. */
-export interface UploadAnswer {
+export interface UploadResponse {
   readonly status: number;
   /** The beginning of its text; with `answersSlowly`, the end. */
   readonly text: string;
 }
 
-export type UploadDone = (error: Error | undefined, bytes: number, answer: UploadAnswer | undefined) => void;
+export type UploadCallback = (error: Error | undefined, bytes: number, answer: UploadResponse | undefined) => void;
 
 /** Where the body is written to. The first write begins the request. */
-export interface UploadBody {
+export interface UploadBodyWriter {
   /** Whether the upload has ended, so that the rest of the body is not needed. */
   readonly isOver: boolean;
   /**
@@ -42,14 +42,14 @@ export interface UploadBody {
   write(piece: Uint8Array, written?: () => void): Promise<void>;
 }
 
-export interface UploadOptions {
-  readonly own: OwnIdentity;
+export interface PeerUploadOptions {
+  readonly own: LocalMemberIdentity;
   readonly client: PeerClient;
   readonly clock: Clock;
   readonly path: string;
-  readonly rate?: SendRate | undefined;
+  readonly rate?: SnapshotSendRateLimiter | undefined;
   /** Writes the body. An error ends the upload. */
-  readonly body: (to: UploadBody) => Promise<void>;
+  readonly body: (to: UploadBodyWriter) => Promise<void>;
   /** Called once at the end, before `done`. */
   readonly close: () => void;
   /** The peer works on the body for minutes, and sends parts of its answer meanwhile. */
@@ -59,7 +59,7 @@ export interface UploadOptions {
 }
 
 /** Calls `done` once; without an error when the peer has answered. */
-export function upload(options: UploadOptions, done: UploadDone): Upload {
+export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): PeerUpload {
   const { own, client, clock, path, rate, answersSlowly = false, msMax } = options;
   const { url } = client;
   let over = false;
@@ -69,12 +69,12 @@ export function upload(options: UploadOptions, done: UploadDone): Upload {
   let request: ClientRequest | undefined;
   /** Lets the body go on while it waits for the peer, so that it can close what it reads. */
   let goOn = (): void => {};
-  const watch = clock.every(stalledMs / 4, () => {
-    if (request !== undefined && clock.mono() - movedMs > stalledMs) finish(new Error('i/o timeout'), undefined);
+  const watch = clock.every(stallTimeoutMs / 4, () => {
+    if (request !== undefined && clock.mono() - movedMs > stallTimeoutMs) finish(new Error('i/o timeout'), undefined);
   });
   const limit =
     msMax === undefined ? undefined : clock.after(msMax, () => finish(new Error(`not done after ${msMax / 60_000} minutes`), undefined));
-  const finish = (error: Error | undefined, answer: UploadAnswer | undefined): void => {
+  const finish = (error: Error | undefined, answer: UploadResponse | undefined): void => {
     if (over) return;
     over = true;
     watch.cancel();
@@ -90,18 +90,18 @@ export function upload(options: UploadOptions, done: UploadDone): Upload {
     const req = client.open(url, {
       method: 'POST',
       path,
-      headers: { ...ownHeaders(own), 'Content-Type': 'application/octet-stream', 'Transfer-Encoding': 'chunked' },
+      headers: { ...peerIdentityHeaders(own), 'Content-Type': 'application/octet-stream', 'Transfer-Encoding': 'chunked' },
     });
     req.on('error', (error) => finish(error, undefined));
     req.on('response', (response) => {
       const status = response.statusCode ?? 0;
       let text = '';
-      if (!answersSlowly) answerTimer = clock.after(answerMs, () => finish(undefined, { status, text }));
+      if (!answersSlowly) answerTimer = clock.after(responseTimeoutMs, () => finish(undefined, { status, text }));
       response.setEncoding('utf8');
       response.on('data', (d: string) => {
         movedMs = clock.mono();
-        if (answersSlowly) text = (text + d).slice(-answerChars);
-        else if (text.length < answerChars) text = (text + d).slice(0, answerChars);
+        if (answersSlowly) text = (text + d).slice(-responseCharsMax);
+        else if (text.length < responseCharsMax) text = (text + d).slice(0, responseCharsMax);
       });
       response.on('error', (error) => finish(error, undefined));
       response.on('end', () => finish(undefined, { status, text }));
@@ -113,7 +113,7 @@ export function upload(options: UploadOptions, done: UploadDone): Upload {
     movedMs = clock.mono() + ms;
     return new Promise((resolve) => void clock.after(ms, resolve));
   };
-  const to: UploadBody = {
+  const to: UploadBodyWriter = {
     get isOver() {
       return over;
     },

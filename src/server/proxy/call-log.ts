@@ -1,13 +1,13 @@
 /** `--experimental-enable-grpc-logging`: logs the beginning and the end of each call. */
-import { Code, codeName } from '../../api/status.ts';
+import { Code, grpcCodeName } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import type { WireObserver } from '../../wire/observer.ts';
-import { typeOf } from './metrics.ts';
+import type { GrpcCallObserver } from '../../wire/observer.ts';
+import { grpcMethodType } from './metrics.ts';
 
 /** Codes that an operator should examine; other refusals are caused by clients. */
-const serious: ReadonlySet<Code> = new Set([Code.Unknown, Code.Unimplemented, Code.Internal, Code.DataLoss]);
-const notable: ReadonlySet<Code> = new Set([
+const errorLevelCodes: ReadonlySet<Code> = new Set([Code.Unknown, Code.Unimplemented, Code.Internal, Code.DataLoss]);
+const warnLevelCodes: ReadonlySet<Code> = new Set([
   Code.DeadlineExceeded,
   Code.PermissionDenied,
   Code.ResourceExhausted,
@@ -17,7 +17,7 @@ const notable: ReadonlySet<Code> = new Set([
   Code.Unavailable,
 ]);
 
-export function callLog(inner: WireObserver, log: Log, clock: Clock): WireObserver {
+export function createGrpcCallLogger(inner: GrpcCallObserver, log: Log, clock: Clock): GrpcCallObserver {
   return {
     method(method) {
       const observer = inner.method(method);
@@ -27,7 +27,7 @@ export function callLog(inner: WireObserver, log: Log, clock: Clock): WireObserv
         'grpc.component': 'server',
         'grpc.service': method.path.slice(1, cut),
         'grpc.method': method.path.slice(cut + 1),
-        'grpc.method_type': typeOf(method),
+        'grpc.method_type': grpcMethodType(method),
       };
       return {
         started() {
@@ -36,12 +36,12 @@ export function callLog(inner: WireObserver, log: Log, clock: Clock): WireObserv
         },
         handled(call, code, durationMs) {
           observer.handled(call, code, durationMs);
-          const level = serious.has(code) ? 'error' : notable.has(code) ? 'warn' : 'info';
+          const level = errorLevelCodes.has(code) ? 'error' : warnLevelCodes.has(code) ? 'warn' : 'info';
           log[level]('finished call', {
             ...fields,
             'peer.address': call.peer.address,
             'grpc.start_time': new Date(clock.wall() - durationMs).toISOString(),
-            'grpc.code': codeName(code),
+            'grpc.code': grpcCodeName(code),
             'grpc.time_ms': durationMs,
           });
         },

@@ -9,17 +9,17 @@ import { utf8Text } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Client } from '../../client/client.ts';
-import { keepKey } from '../../client/recipes/keep-key.ts';
+import { recreateKeyWhenDeleted } from '../../client/recipes/keep-key.ts';
 import { Session } from '../../client/session.ts';
 import type { Watcher } from '../../client/watch.ts';
-import type { HandlerTable } from '../../wire/call.ts';
-import type { Upstream } from './upstream.ts';
+import type { GrpcHandlerTable } from '../../wire/call.ts';
+import type { ProxyUpstream } from './upstream.ts';
 
 /** Pause between attempts to register or to watch, ms, as in etcd's proxy. */
 const retryMs = 1000;
 
 export interface ClusterProxyOptions {
-  readonly upstream: Upstream;
+  readonly upstream: ProxyUpstream;
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Log;
@@ -50,7 +50,7 @@ export class ClusterProxy {
     if (options.advertiseClientUrl !== '') void this.#keepWatching();
   }
 
-  register(table: HandlerTable): void {
+  register(table: GrpcHandlerTable): void {
     const { upstream, advertiseClientUrl } = this.#options;
     for (const method of [Cluster.memberAdd, Cluster.memberRemove, Cluster.memberUpdate, Cluster.memberPromote])
       upstream.pass(table, method as typeof Cluster.memberAdd);
@@ -77,7 +77,7 @@ export class ClusterProxy {
         const key = Buffer.from(`${resolverPrefix}/${advertiseClientUrl}`);
         const { header } = await client.put(key, value, { lease: session.lease });
         log.info('registered session with lease', { addr: advertiseClientUrl, 'lease-ttl': resolverTtlSeconds });
-        await keepKey(session, { key, value, revision: header?.revision ?? 0 });
+        await recreateKeyWhenDeleted(session, { key, value, revision: header?.revision ?? 0 });
         if (this.#closed) return;
         log.warn('session expired; possible network partition or server restart');
         log.warn('creating a new session to rejoin');

@@ -2,21 +2,21 @@
 import { Election, Lock, Maintenance, type MethodDef } from '../../api/gen/methods.ts';
 import { Backup } from '../../api/gen/tsetcdpb.ts';
 import type { Timer } from '../../base/clock.ts';
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import { Client } from '../../client/client.ts';
-import { Connection } from '../../client/connection.ts';
+import { FailoverConnection } from '../../client/connection.ts';
 import type { CallLayer } from '../../client/layer.ts';
 import { LeasingLayer } from '../../client/leasing.ts';
-import { Namespace, NamespaceLayer } from '../../client/namespace.ts';
+import { NamespaceTranslator, NamespaceLayer } from '../../client/namespace.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { OrderingLayer } from '../../client/ordering.ts';
-import { HandlerTable } from '../../wire/call.ts';
+import { GrpcHandlerTable } from '../../wire/call.ts';
 import { ClusterProxy, type ClusterProxyOptions } from './cluster-proxy.ts';
-import { passClearing, registerAuthProxy, registerKvProxy } from './kv-proxy.ts';
+import { forwardAndClearCache, registerAuthProxy, registerKvProxy } from './kv-proxy.ts';
 import { registerLeaseProxy } from './lease-proxy.ts';
-import { ProxyMetrics, type ProxyProcessFigures } from './metrics.ts';
+import { ProxyMetrics, type ProxyProcessMetrics } from './metrics.ts';
 import { RangeCache } from './range-cache.ts';
-import { Upstream } from './upstream.ts';
+import { ProxyUpstream } from './upstream.ts';
 import { WatchProxy } from './watch-proxy.ts';
 
 /** Pause between attempts of the first ordered read, ms. */
@@ -24,7 +24,7 @@ const orderingRetryMs = 1000;
 
 export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' | 'client'> {
   readonly client: ClientOptions;
-  readonly figures: ProxyProcessFigures;
+  readonly figures: ProxyProcessMetrics;
   readonly namespace: string;
   readonly leasingPrefix: string;
   readonly serializableOrdering: boolean;
@@ -33,23 +33,23 @@ export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' |
 }
 
 export class GrpcProxy {
-  readonly table = new HandlerTable();
+  readonly table = new GrpcHandlerTable();
   readonly metrics: ProxyMetrics;
   /** A client that sees the members as the proxy's clients do. */
   readonly client: Client;
   readonly #cluster: ClusterProxy;
-  readonly #connection: Connection;
+  readonly #connection: FailoverConnection;
   readonly #leasing: LeasingLayer | undefined;
   readonly #sync: Timer | undefined;
 
-  private constructor(options: GrpcProxyOptions, connection: Connection, ordering: OrderingLayer | undefined) {
+  private constructor(options: GrpcProxyOptions, connection: FailoverConnection, ordering: OrderingLayer | undefined) {
     const { clock, log } = options;
     this.#connection = connection;
     this.metrics = new ProxyMetrics(options.figures);
     let layer: CallLayer = ordering ?? connection;
-    if (options.namespace !== '') layer = new NamespaceLayer(layer, new Namespace(utf8(options.namespace)));
+    if (options.namespace !== '') layer = new NamespaceLayer(layer, new NamespaceTranslator(utf8Bytes(options.namespace)));
     if (options.leasingPrefix !== '') layer = this.#leasing = new LeasingLayer(layer, options.leasingPrefix);
-    const upstream = new Upstream(layer, clock, layer === connection);
+    const upstream = new ProxyUpstream(layer, clock, layer === connection);
     this.client = new Client(layer);
     const cache = new RangeCache(this.metrics.cacheKeys, clock);
     this.#cluster = new ClusterProxy({ ...options, upstream, client: this.client });
@@ -59,13 +59,13 @@ export class GrpcProxy {
     registerLeaseProxy(this.table, upstream, cache);
     this.#cluster.register(this.table);
     for (const method of [...Object.values(Maintenance), ...Object.values(Lock), ...Object.values(Election)]) {
-      if (method.responseStream) upstream.passStream(this.table, method as MethodDef);
+      if (method.responseStream) upstream.forwardStream(this.table, method as MethodDef);
       // Locks and elections use keys, too.
       else if (!method.path.startsWith('/etcdserverpb.') && method !== Election.leader)
-        passClearing(this.table, method as MethodDef, upstream, cache);
+        forwardAndClearCache(this.table, method as MethodDef, upstream, cache);
       else upstream.pass(this.table, method as MethodDef);
     }
-    upstream.passStream(this.table, Backup.changes);
+    upstream.forwardStream(this.table, Backup.changes);
     if (options.autoSyncMs > 0) {
       const direct = new Client(connection);
       this.#sync = clock.every(options.autoSyncMs, () => {
@@ -86,7 +86,7 @@ export class GrpcProxy {
    * the lower limit for all later reads.
    */
   static async open(options: GrpcProxyOptions): Promise<GrpcProxy> {
-    const connection = new Connection(options.client);
+    const connection = new FailoverConnection(options.client);
     let ordering: OrderingLayer | undefined;
     if (options.serializableOrdering) {
       ordering = new OrderingLayer(connection);

@@ -3,12 +3,12 @@
  * answers nor watches nor lease renewals, so that each user gets the same data as without the
  * proxy. Otherwise one user could see the keys of another.
  */
-import type { Metadata } from '../../wire/call.ts';
+import type { CallMetadata } from '../../wire/call.ts';
 
 /** The metadata that members use; other metadata is not forwarded. */
-const passed = ['token', 'authorization', 'hasleader'] as const;
+const forwardedMetadataKeys = ['token', 'authorization', 'hasleader'] as const;
 
-export interface Identity {
+export interface CallerIdentity {
   /** Equal for calls that may share answers. */
   readonly key: string;
   /** Metadata for the call to the members. */
@@ -17,15 +17,15 @@ export interface Identity {
   readonly requireLeader: boolean;
 }
 
-const nobody: Identity = { key: '', metadata: {}, requireLeader: false };
+const anonymousIdentity: CallerIdentity = { key: '', metadata: {}, requireLeader: false };
 
-export function identityOf(metadata: Metadata): Identity {
+export function identityFromMetadata(metadata: CallMetadata): CallerIdentity {
   let out: Record<string, string> | undefined;
-  for (const name of passed) {
+  for (const name of forwardedMetadataKeys) {
     const value = metadata.get(name)?.[0];
     if (typeof value === 'string' && value !== '') (out ??= {})[name] = value;
   }
-  if (out === undefined) return nobody;
+  if (out === undefined) return anonymousIdentity;
   return { key: JSON.stringify(out), metadata: out, requireLeader: out['hasleader'] === 'true' };
 }
 
@@ -33,7 +33,7 @@ export function identityOf(metadata: Metadata): Identity {
  * The key for the cache. Identities that differ only in `hasleader` have the same permissions, and
  * share it.
  */
-export function credentialsOf(identity: Identity): string {
+export function credentialsCacheKey(identity: CallerIdentity): string {
   const { token = '', authorization = '' } = identity.metadata;
   return token === '' && authorization === '' ? '' : `${token}\n${authorization}`;
 }

@@ -7,13 +7,13 @@ import { Auth, KV, type MethodDef } from '../../api/gen/methods.ts';
 import { History } from '../../api/gen/tsetcdpb.ts';
 import { errors } from '../../api/status.ts';
 import { copyBytes, emptyBytes } from '../../base/bytes.ts';
-import type { HandlerTable, UnaryCall } from '../../wire/call.ts';
-import { credentialsOf, identityOf } from './identity.ts';
+import type { GrpcHandlerTable, UnaryCall } from '../../wire/call.ts';
+import { credentialsCacheKey, identityFromMetadata } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 import { RangeCache, type PendingRange } from './range-cache.ts';
-import { statusOf, type Upstream } from './upstream.ts';
+import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
 
-export function registerKvProxy(table: HandlerTable, upstream: Upstream, cache: RangeCache, metrics: ProxyMetrics): void {
+export function registerKvProxy(table: GrpcHandlerTable, upstream: ProxyUpstream, cache: RangeCache, metrics: ProxyMetrics): void {
   const proxy = new KvProxy(upstream, cache, metrics);
   table.addUnary(KV.range, (call) => proxy.range(call));
   table.addUnary(KV.put, (call) => proxy.write(call, [[call.request.key, emptyBytes]]));
@@ -21,27 +21,27 @@ export function registerKvProxy(table: HandlerTable, upstream: Upstream, cache: 
   table.addUnary(KV.txn, (call) => proxy.txn(call));
   table.addUnary(KV.compact, (call) => {
     const { revision } = call.request;
-    const identity = identityOf(call.metadata);
+    const identity = identityFromMetadata(call.metadata);
     upstream.bytes(call, call.request, identity).then(
       (body) => {
         cache.compacted(revision);
         call.replyEncoded([body]);
       },
-      (error: unknown) => call.fail(statusOf(error)),
+      (error: unknown) => call.fail(upstreamErrorStatus(error)),
     );
   });
-  upstream.passStream(table, KV.rangeStream);
+  upstream.forwardStream(table, KV.rangeStream);
   upstream.pass(table, History.written);
 }
 
-type Span = readonly [key: Uint8Array, end: Uint8Array];
+type KeySpan = readonly [key: Uint8Array, end: Uint8Array];
 
 class KvProxy {
-  readonly #upstream: Upstream;
+  readonly #upstream: ProxyUpstream;
   readonly #cache: RangeCache;
   readonly #metrics: ProxyMetrics;
 
-  constructor(upstream: Upstream, cache: RangeCache, metrics: ProxyMetrics) {
+  constructor(upstream: ProxyUpstream, cache: RangeCache, metrics: ProxyMetrics) {
     this.#upstream = upstream;
     this.#cache = cache;
     this.#metrics = metrics;
@@ -49,8 +49,8 @@ class KvProxy {
 
   range(call: UnaryCall<RangeRequest, RangeResponse>): void {
     const { request } = call;
-    const identity = identityOf(call.metadata);
-    const id = RangeCache.idOf(RangeRequest.encode({ ...request, serializable: true }), credentialsOf(identity));
+    const identity = identityFromMetadata(call.metadata);
+    const id = RangeCache.cacheKey(RangeRequest.encode({ ...request, serializable: true }), credentialsCacheKey(identity));
     if (request.serializable) {
       if (this.#cache.isCompacted(request.revision)) {
         this.#metrics.cacheHits.add(1);
@@ -71,7 +71,7 @@ class KvProxy {
       },
       (error: unknown) => {
         this.#cache.abandon(pending);
-        call.fail(statusOf(error));
+        call.fail(upstreamErrorStatus(error));
       },
     );
   }
@@ -80,29 +80,29 @@ class KvProxy {
    * Removes the keys that a write may change from the cache, before it is sent and again after its
    * answer, whatever that is.
    */
-  write<Req, Res>(call: UnaryCall<Req, Res>, spans: readonly Span[]): void {
+  write<Req, Res>(call: UnaryCall<Req, Res>, spans: readonly KeySpan[]): void {
     const forget = (): void => {
       for (const [key, end] of spans) this.#cache.invalidate(key, end);
     };
     forget();
-    this.#upstream.bytes(call, call.request as Parameters<Upstream['bytes']>[1] as never, identityOf(call.metadata)).then(
+    this.#upstream.bytes(call, call.request as Parameters<ProxyUpstream['bytes']>[1] as never, identityFromMetadata(call.metadata)).then(
       (body) => {
         forget();
         call.replyEncoded([body]);
       },
       (error: unknown) => {
         forget();
-        call.fail(statusOf(error));
+        call.fail(upstreamErrorStatus(error));
       },
     );
   }
 
   txn(call: UnaryCall<TxnRequest, TxnResponse>): void {
     const { request } = call;
-    const spans: Span[] = [];
+    const spans: KeySpan[] = [];
     // A compared key is likely to change soon: etcd's proxy removes it from the cache, too.
     for (const c of request.compare) spans.push([c.key, c.rangeEnd]);
-    writtenSpans(request, spans);
+    collectWrittenSpans(request, spans);
     const hasReads = [...request.success, ...request.failure].some((o) => o.requestRange !== undefined);
     if (!hasReads) return this.write(call, spans);
     const forget = (): void => {
@@ -114,62 +114,62 @@ class KvProxy {
       if (o.requestRange !== undefined)
         reads.set(o, this.#cache.begin(copyBytes(o.requestRange.key), copyBytes(o.requestRange.rangeEnd), o.requestRange.revision));
     }
-    const identity = identityOf(call.metadata);
+    const identity = identityFromMetadata(call.metadata);
     this.#upstream.bytes(call, request, identity).then(
       (body) => {
         forget();
         const answer = TxnResponse.decode(body);
         const branch = answer.succeeded ? request.success : request.failure;
-        branch.forEach((o, i) => this.#remember(o, answer.responses[i], reads.get(o), credentialsOf(identity)));
+        branch.forEach((o, i) => this.#cacheTxnRead(o, answer.responses[i], reads.get(o), credentialsCacheKey(identity)));
         for (const pending of reads.values()) this.#cache.abandon(pending);
         call.replyEncoded([body]);
       },
       (error: unknown) => {
         for (const pending of reads.values()) this.#cache.abandon(pending);
         forget();
-        call.fail(statusOf(error));
+        call.fail(upstreamErrorStatus(error));
       },
     );
   }
 
   /** Caches what a transaction read, unless the transaction also wrote there. */
-  #remember(op: RequestOp, answer: ResponseOp | undefined, pending: PendingRange | undefined, who: string): void {
+  #cacheTxnRead(op: RequestOp, answer: ResponseOp | undefined, pending: PendingRange | undefined, who: string): void {
     const { requestRange } = op;
     if (requestRange === undefined || pending === undefined || answer?.responseRange === undefined) return;
-    const id = RangeCache.idOf(RangeRequest.encode({ ...requestRange, serializable: true }), who);
+    const id = RangeCache.cacheKey(RangeRequest.encode({ ...requestRange, serializable: true }), who);
     this.#cache.add(pending, id, requestRange.revision, RangeResponse.encode(answer.responseRange));
   }
 }
 
 /** Collects the keys that either branch may write. */
-function writtenSpans(txn: TxnRequest, out: Span[]): void {
+function collectWrittenSpans(txn: TxnRequest, out: KeySpan[]): void {
   for (const o of [...txn.success, ...txn.failure]) {
     if (o.requestPut !== undefined) out.push([o.requestPut.key, emptyBytes]);
     else if (o.requestDeleteRange !== undefined) out.push([o.requestDeleteRange.key, o.requestDeleteRange.rangeEnd]);
-    else if (o.requestTxn !== undefined) writtenSpans(o.requestTxn, out);
+    else if (o.requestTxn !== undefined) collectWrittenSpans(o.requestTxn, out);
   }
 }
 
 /** Forwards a method that changes unnamed keys or permissions, and clears the cache. */
-export function passClearing(table: HandlerTable, method: MethodDef, upstream: Upstream, cache: RangeCache): void {
+export function forwardAndClearCache(table: GrpcHandlerTable, method: MethodDef, upstream: ProxyUpstream, cache: RangeCache): void {
   table.addUnary(method, (call) => {
     cache.clear();
-    upstream.bytes(call, call.request as never, identityOf(call.metadata)).then(
+    upstream.bytes(call, call.request as never, identityFromMetadata(call.metadata)).then(
       (body) => {
         cache.clear();
         call.replyEncoded([body]);
       },
       (error: unknown) => {
         cache.clear();
-        call.fail(statusOf(error));
+        call.fail(upstreamErrorStatus(error));
       },
     );
   });
 }
 
-export function registerAuthProxy(table: HandlerTable, upstream: Upstream, cache: RangeCache): void {
+export function registerAuthProxy(table: GrpcHandlerTable, upstream: ProxyUpstream, cache: RangeCache): void {
   for (const method of Object.values(Auth) as MethodDef[]) {
     if (method.path === Auth.authenticate.path || /(Status|Get|List)$/.test(method.name)) upstream.pass(table, method);
-    else passClearing(table, method, upstream, cache);
+    else forwardAndClearCache(table, method, upstream, cache);
   }
 }

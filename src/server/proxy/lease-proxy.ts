@@ -7,17 +7,17 @@ import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/ge
 import { Code, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { CallLayer } from '../../client/layer.ts';
-import { reasonOf } from '../../client/errors.ts';
-import type { HandlerTable, StreamCall } from '../../wire/call.ts';
-import type { Slot } from '../../client/balancer.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
+import type { BalancerEndpoint } from '../../client/balancer.ts';
 import type { ClientStream } from '../../wire/channel.ts';
-import { identityOf, type Identity } from './identity.ts';
-import { passClearing } from './kv-proxy.ts';
+import { identityFromMetadata, type CallerIdentity } from './identity.ts';
+import { forwardAndClearCache } from './kv-proxy.ts';
 import type { RangeCache } from './range-cache.ts';
-import { statusOf, type Upstream } from './upstream.ts';
+import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
 
 /** Unanswered renewals of one client stream; above this, the proxy reads no more from it. */
-const waitingMax = 1024;
+const pendingRenewalsMax = 1024;
 /** Pause before the stream to the members is opened again, ms. */
 const reopenMs = 200;
 /**
@@ -25,19 +25,19 @@ const reopenMs = 200;
  * lost its power closes no connection. The first answer counts. Doubled each time that all members
  * were silent.
  */
-const silentMs = 2000;
+const renewalTimeoutMs = 2000;
 
-export function registerLeaseProxy(table: HandlerTable, upstream: Upstream, cache: RangeCache): void {
+export function registerLeaseProxy(table: GrpcHandlerTable, upstream: ProxyUpstream, cache: RangeCache): void {
   // Ending a lease deletes its keys.
-  passClearing(table, Lease.leaseRevoke as MethodDef, upstream, cache);
+  forwardAndClearCache(table, Lease.leaseRevoke as MethodDef, upstream, cache);
   for (const method of [Lease.leaseGrant, Lease.leaseTimeToLive, Lease.leaseLeases])
     upstream.pass(table, method as typeof Lease.leaseGrant);
-  const renewers = new Map<string, Renewer>();
+  const renewers = new Map<string, LeaseRenewer>();
   table.addStream(Lease.leaseKeepAlive, (call) => {
-    const identity = identityOf(call.metadata);
+    const identity = identityFromMetadata(call.metadata);
     let renewer = renewers.get(identity.key);
     if (renewer === undefined) {
-      renewer = new Renewer(upstream.layer, upstream.clock, identity, () => renewers.delete(identity.key));
+      renewer = new LeaseRenewer(upstream.layer, upstream.clock, identity, () => renewers.delete(identity.key));
       renewers.set(identity.key, renewer);
     }
     new KeepAliveSession(call, renewer);
@@ -49,20 +49,20 @@ type KeepAliveCall = StreamCall<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 /** One client's stream. */
 class KeepAliveSession {
   readonly #call: KeepAliveCall;
-  readonly #renewer: Renewer;
+  readonly #renewer: LeaseRenewer;
   #waiting = 0;
   #halfClosed = false;
-  #over = false;
+  #isClosed = false;
   /** Whether the client does not read its answers. */
   #full = false;
 
-  constructor(call: KeepAliveCall, renewer: Renewer) {
+  constructor(call: KeepAliveCall, renewer: LeaseRenewer) {
     this.#call = call;
     this.#renewer = renewer;
     renewer.join(this);
     call.onMessage = (m) => {
       this.#waiting++;
-      this.#hold();
+      this.#applyBackpressure();
       renewer.renew(m.ID, this);
     };
     call.onHalfClose = () => {
@@ -71,39 +71,39 @@ class KeepAliveSession {
     };
     call.onDrain = () => {
       this.#full = false;
-      this.#hold();
+      this.#applyBackpressure();
     };
     call.onCancel = () => this.#finish();
   }
 
   answer(m: LeaseKeepAliveResponse): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#waiting--;
     this.#full = !this.#call.send(m);
-    this.#hold();
+    this.#applyBackpressure();
     this.#endWhenDone();
   }
 
   fail(status: Status): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#call.fail(status);
     this.#finish();
   }
 
-  #hold(): void {
-    if (this.#full || this.#waiting >= waitingMax) this.#call.pause();
+  #applyBackpressure(): void {
+    if (this.#full || this.#waiting >= pendingRenewalsMax) this.#call.pause();
     else this.#call.resume();
   }
 
   #endWhenDone(): void {
-    if (this.#over || !this.#halfClosed || this.#waiting > 0) return;
+    if (this.#isClosed || !this.#halfClosed || this.#waiting > 0) return;
     this.#call.end();
     this.#finish();
   }
 
   #finish(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#renewer.leave(this);
   }
 }
@@ -111,10 +111,10 @@ class KeepAliveSession {
 type RenewalStream = ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
 /** Renews the leases of one identity. */
-class Renewer {
+class LeaseRenewer {
   readonly #layer: CallLayer;
   readonly #clock: Clock;
-  readonly #identity: Identity;
+  readonly #identity: CallerIdentity;
   readonly #onIdle: () => void;
   readonly #sessions = new Set<KeepAliveSession>();
   /**
@@ -124,16 +124,16 @@ class Renewer {
   readonly #waiting = new Map<bigint, KeepAliveSession[]>();
   #stream: RenewalStream | undefined;
   /** The open streams: the one in use, and those that were silent before it was opened. */
-  readonly #streams = new Map<RenewalStream, Slot>();
+  readonly #streams = new Map<RenewalStream, BalancerEndpoint>();
   #opening = false;
   #timer: Timer | undefined;
   /** Runs while an answer is awaited. */
-  #silence: Timer | undefined;
+  #responseTimer: Timer | undefined;
   /** How many streams in a row were silent. */
-  #silences = 0;
-  #over = false;
+  #timeoutCount = 0;
+  #isClosed = false;
 
-  constructor(layer: CallLayer, clock: Clock, identity: Identity, onIdle: () => void) {
+  constructor(layer: CallLayer, clock: Clock, identity: CallerIdentity, onIdle: () => void) {
     this.#layer = layer;
     this.#clock = clock;
     this.#identity = identity;
@@ -152,11 +152,11 @@ class Renewer {
       if (rest.length > 0) this.#waiting.set(id, rest);
       else this.#waiting.delete(id);
     }
-    if (this.#sessions.size > 0 || this.#over) return;
-    this.#over = true;
+    if (this.#sessions.size > 0 || this.#isClosed) return;
+    this.#isClosed = true;
     this.#timer?.cancel();
-    this.#silence?.cancel();
-    this.#keepOnly(undefined);
+    this.#responseTimer?.cancel();
+    this.#closeOtherStreams(undefined);
     this.#onIdle();
   }
 
@@ -167,23 +167,23 @@ class Renewer {
       return;
     }
     this.#waiting.set(id, [session]);
-    if (this.#silence === undefined) this.#listen();
+    if (this.#responseTimer === undefined) this.#armResponseTimeout();
     if (this.#stream !== undefined) this.#stream.send({ ID: id });
     else void this.#open();
   }
 
   /** Waits for an answer, unless there is nobody else to ask. */
-  #listen(): void {
-    this.#silence?.cancel();
+  #armResponseTimeout(): void {
+    this.#responseTimer?.cancel();
     const { length } = this.#layer.endpoints;
     const wanted = this.#waiting.size > 0 && length > 1;
-    const patienceMs = silentMs * 2 ** Math.floor(this.#silences / length);
-    this.#silence = wanted ? this.#clock.after(patienceMs, () => this.#onSilence()) : undefined;
+    const patienceMs = renewalTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
+    this.#responseTimer = wanted ? this.#clock.after(patienceMs, () => this.#onResponseTimeout()) : undefined;
   }
 
-  #onSilence(): void {
-    this.#silences++;
-    this.#listen();
+  #onResponseTimeout(): void {
+    this.#timeoutCount++;
+    this.#armResponseTimeout();
     if (this.#stream === undefined || this.#waiting.size === 0) return;
     for (const slot of this.#streams.values()) this.#layer.streamFailed(slot);
     this.#stream = undefined;
@@ -196,37 +196,37 @@ class Renewer {
   }
 
   async #open(): Promise<void> {
-    if (this.#opening || this.#over || this.#timer !== undefined) return;
+    if (this.#opening || this.#isClosed || this.#timer !== undefined) return;
     this.#opening = true;
     try {
       const { stream, slot } = await this.#layer.stream(Lease.leaseKeepAlive, { metadata: this.#identity.metadata });
       // An earlier member may have answered meanwhile.
-      if (this.#over || this.#stream !== undefined) return stream.cancel();
+      if (this.#isClosed || this.#stream !== undefined) return stream.cancel();
       this.#stream = stream;
       this.#streams.set(stream, slot);
-      stream.onMessage = (m) => this.#answer(stream, m);
+      stream.onMessage = (m) => this.#onResponse(stream, m);
       stream.onEnd = (status) => {
         this.#streams.delete(stream);
         if (this.#stream !== stream) return;
         this.#stream = undefined;
         this.#layer.streamFailed(slot);
-        this.#ended(status);
+        this.#onStreamEnd(status);
       };
       for (const id of this.#waiting.keys()) stream.send({ ID: id });
     } catch (error) {
-      this.#ended(statusOf(error));
+      this.#onStreamEnd(upstreamErrorStatus(error));
     } finally {
       this.#opening = false;
     }
   }
 
-  #answer(stream: RenewalStream, m: LeaseKeepAliveResponse): void {
+  #onResponse(stream: RenewalStream, m: LeaseKeepAliveResponse): void {
     if (!this.#streams.has(stream)) return;
-    this.#keepOnly(stream);
-    this.#silences = 0;
+    this.#closeOtherStreams(stream);
+    this.#timeoutCount = 0;
     const waiting = this.#waiting.get(m.ID) ?? [];
     this.#waiting.delete(m.ID);
-    this.#listen();
+    this.#armResponseTimeout();
     for (const session of waiting) session.answer(m);
   }
 
@@ -234,13 +234,13 @@ class Renewer {
    * After a connection failure, opens a stream to another member and repeats unanswered requests. A
    * refusal is passed on to the clients.
    */
-  #ended(status: Status): void {
+  #onStreamEnd(status: Status): void {
     const lost = status.code === Code.Unavailable || status.code === Code.OK || status.code === Code.Internal;
-    if (!lost || reasonOf(status) === 'noLeader') {
+    if (!lost || etcdErrorName(status) === 'noLeader') {
       for (const session of [...this.#sessions]) session.fail(status);
       return;
     }
-    if (this.#waiting.size === 0 || this.#over) return;
+    if (this.#waiting.size === 0 || this.#isClosed) return;
     this.#timer ??= this.#clock.after(reopenMs, () => {
       this.#timer = undefined;
       void this.#open();
@@ -248,7 +248,7 @@ class Renewer {
   }
 
   /** Closes all other streams. */
-  #keepOnly(stream: RenewalStream | undefined): void {
+  #closeOtherStreams(stream: RenewalStream | undefined): void {
     this.#stream = stream;
     for (const other of this.#streams.keys()) {
       if (other === stream) continue;

@@ -3,10 +3,10 @@
  */
 import { MetricsRegistry, type Counter, type Gauge } from '../../base/metrics.ts';
 import { Code } from '../../api/status.ts';
-import type { WireObserver } from '../../wire/observer.ts';
+import type { GrpcCallObserver } from '../../wire/observer.ts';
 
 /** Figures of the process, read with the metrics. */
-export interface ProxyProcessFigures {
+export interface ProxyProcessMetrics {
   cpuSeconds(): number;
   residentBytes(): number;
   virtualBytes(): number;
@@ -24,7 +24,7 @@ export class ProxyMetrics {
   readonly cacheHits: Gauge;
   readonly cacheMisses: Gauge;
 
-  constructor(process: ProxyProcessFigures) {
+  constructor(process: ProxyProcessMetrics) {
     const r = this.registry;
     this.watchersCoalescing = r.gauge('etcd_grpc_proxy_watchers_coalescing_total', 'Total number of current watchers coalescing');
     this.eventsCoalescing = r.counter('etcd_grpc_proxy_events_coalescing_total', 'Total number of events coalescing');
@@ -40,7 +40,7 @@ export class ProxyMetrics {
   }
 
   /** Returns an observer that counts calls as a member does. */
-  observer(): WireObserver {
+  observer(): GrpcCallObserver {
     const labels = ['grpc_method', 'grpc_service', 'grpc_type'];
     const r = this.registry;
     const started = r.counters('grpc_server_started_total', 'RPCs started.', labels);
@@ -51,7 +51,7 @@ export class ProxyMetrics {
     return {
       method: (method) => {
         const cut = method.path.lastIndexOf('/');
-        const which = [method.path.slice(cut + 1), method.path.slice(1, cut), typeOf(method)];
+        const which = [method.path.slice(cut + 1), method.path.slice(1, cut), grpcMethodType(method)];
         const [began, ended] = [started.with(...which), codes.map((code) => handled.with(code, ...which))];
         const [came, went] = [received.with(...which), sent.with(...which)];
         return {
@@ -66,7 +66,7 @@ export class ProxyMetrics {
 }
 
 /** gRPC's name for the kind of a method. */
-export function typeOf(method: { readonly requestStream: boolean; readonly responseStream: boolean }): string {
+export function grpcMethodType(method: { readonly requestStream: boolean; readonly responseStream: boolean }): string {
   if (method.requestStream) return method.responseStream ? 'bidi_stream' : 'client_stream';
   return method.responseStream ? 'server_stream' : 'unary';
 }

@@ -8,7 +8,7 @@
  * that were pending meanwhile are not cached. So a read through this proxy always includes the
  * writes that were answered here before.
  */
-import { compareBytes, isOpenEnd, latin1 } from '../../base/bytes.ts';
+import { compareBytes, isUnboundedRangeEnd, bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Gauge } from '../../base/metrics.ts';
 
@@ -20,7 +20,7 @@ const bytesMax = 64 * 1024 * 1024;
 /** Age at which a cached answer expires, ms. */
 const ageMsMax = 30_000;
 
-interface Entry {
+interface CacheEntry {
   readonly id: string;
   readonly key: Uint8Array;
   /** Empty for a single key. */
@@ -44,12 +44,12 @@ export interface PendingRange {
 
 export class RangeCache {
   /** Sorted by use, the last used entry last. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, CacheEntry>();
   /**
    * Entries for single keys. Most writes change one key, and should not have to search all entries.
    */
-  readonly #points = new Map<string, Set<Entry>>();
-  readonly #ranges = new Set<Entry>();
+  readonly #points = new Map<string, Set<CacheEntry>>();
+  readonly #ranges = new Set<CacheEntry>();
   readonly #pending = new Set<PendingRange>();
   readonly #keys: Gauge;
   readonly #clock: Pick<Clock, 'mono'>;
@@ -69,8 +69,8 @@ export class RangeCache {
    * @param request  the encoded request with `serializable` set;
    * @param who  the identity it belongs to
    */
-  static idOf(request: Uint8Array, who: string): string {
-    return `${who}\u0000${latin1(request)}`;
+  static cacheKey(request: Uint8Array, who: string): string {
+    return `${who}\u0000${bytesToLatin1(request)}`;
   }
 
   /** Whether this revision was compacted by a call through this proxy. */
@@ -111,7 +111,7 @@ export class RangeCache {
     // A single answer must not displace all others.
     if (body.length > bytesMax / 16) return;
     this.#drop(id);
-    const entry: Entry = { id, key: pending.key, end: pending.end, pinned: revision > 0, body, addedMs: this.#clock.mono() };
+    const entry: CacheEntry = { id, key: pending.key, end: pending.end, pinned: revision > 0, body, addedMs: this.#clock.mono() };
     this.#entries.set(id, entry);
     this.#bytes += body.length;
     if (!entry.pinned) this.#index(entry);
@@ -124,12 +124,12 @@ export class RangeCache {
 
   /** Removes all entries that overlap `[key, end)`, or that contain `key` when `end` is empty. */
   invalidate(key: Uint8Array, end: Uint8Array): void {
-    for (const pending of this.#pending) if (!pending.pinned && overlap(pending.key, pending.end, key, end)) pending.touched = true;
-    if (end.length === 0) for (const entry of [...(this.#points.get(latin1(key)) ?? [])]) this.#drop(entry.id);
+    for (const pending of this.#pending) if (!pending.pinned && rangesOverlap(pending.key, pending.end, key, end)) pending.touched = true;
+    if (end.length === 0) for (const entry of [...(this.#points.get(bytesToLatin1(key)) ?? [])]) this.#drop(entry.id);
     else
       for (const same of [...this.#points.values()])
-        for (const entry of [...same]) if (overlap(entry.key, entry.end, key, end)) this.#drop(entry.id);
-    for (const entry of [...this.#ranges]) if (overlap(entry.key, entry.end, key, end)) this.#drop(entry.id);
+        for (const entry of [...same]) if (rangesOverlap(entry.key, entry.end, key, end)) this.#drop(entry.id);
+    for (const entry of [...this.#ranges]) if (rangesOverlap(entry.key, entry.end, key, end)) this.#drop(entry.id);
     this.#keys.set(this.#entries.size);
   }
 
@@ -151,18 +151,18 @@ export class RangeCache {
     this.#bytes -= entry.body.length;
     this.#ranges.delete(entry);
     if (entry.pinned || entry.end.length > 0) return;
-    const at = latin1(entry.key);
+    const at = bytesToLatin1(entry.key);
     const same = this.#points.get(at);
     same?.delete(entry);
     if (same?.size === 0) this.#points.delete(at);
   }
 
-  #index(entry: Entry): void {
+  #index(entry: CacheEntry): void {
     if (entry.end.length > 0) {
       this.#ranges.add(entry);
       return;
     }
-    const at = latin1(entry.key);
+    const at = bytesToLatin1(entry.key);
     const same = this.#points.get(at);
     if (same === undefined) this.#points.set(at, new Set([entry]));
     else same.add(entry);
@@ -170,12 +170,12 @@ export class RangeCache {
 }
 
 /** Whether two ranges have a key in common. An empty end means a single key, a zero byte no end. */
-function overlap(aKey: Uint8Array, aEnd: Uint8Array, bKey: Uint8Array, bEnd: Uint8Array): boolean {
-  return endsBehind(aKey, aEnd, bKey) && endsBehind(bKey, bEnd, aKey);
+function rangesOverlap(aKey: Uint8Array, aEnd: Uint8Array, bKey: Uint8Array, bEnd: Uint8Array): boolean {
+  return endsAfter(aKey, aEnd, bKey) && endsAfter(bKey, bEnd, aKey);
 }
 
 /** Whether `[key, end)` contains a key at or after `at`. */
-function endsBehind(key: Uint8Array, end: Uint8Array, at: Uint8Array): boolean {
+function endsAfter(key: Uint8Array, end: Uint8Array, at: Uint8Array): boolean {
   if (end.length === 0) return compareBytes(key, at) >= 0;
-  return isOpenEnd(end) || compareBytes(end, at) > 0;
+  return isUnboundedRangeEnd(end) || compareBytes(end, at) > 0;
 }

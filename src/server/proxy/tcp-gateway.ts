@@ -14,7 +14,7 @@ import { formatDuration } from '../../base/duration.ts';
  */
 const connectionsMax = 20_000;
 /** Timeout for connecting to a member, ms. */
-const dialMs = 10_000;
+const dialTimeoutMs = 10_000;
 /**
  * How rarely a record of weight 0 is chosen when others have weights: once in this many times. RFC
  * 2782 requires a small chance.
@@ -24,10 +24,10 @@ const priorityMax = 65_535;
 /**
  * TCP keepalive: detects a vanished peer, and keeps idle connections open in routers and firewalls.
  */
-const probed = { keepAlive: true, keepAliveInitialDelay: 30_000 };
+const tcpKeepAliveOptions = { keepAlive: true, keepAliveInitialDelay: 30_000 };
 
 /** A member's address, by its SRV record; without one, priority and weight are 0. */
-export interface GatewayTarget {
+export interface TcpGatewayTarget {
   readonly host: string;
   readonly port: number;
   readonly priority: number;
@@ -35,7 +35,7 @@ export interface GatewayTarget {
 }
 
 interface Remote {
-  readonly target: GatewayTarget;
+  readonly target: TcpGatewayTarget;
   /** `host:port`. */
   readonly address: string;
   active: boolean;
@@ -54,7 +54,7 @@ export class TcpGateway {
   #clients = 0;
 
   constructor(options: {
-    readonly targets: readonly GatewayTarget[];
+    readonly targets: readonly TcpGatewayTarget[];
     /** Interval of attempts to reach members that were down, ms. */
     readonly retryMs: number;
     readonly clock: Clock;
@@ -64,8 +64,8 @@ export class TcpGateway {
     this.#log = options.log;
     this.#random = options.random;
     this.#retryMs = options.retryMs;
-    this.#remotes = options.targets.map((target) => ({ target, address: addressText(target), active: true, checking: false }));
-    this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true, ...probed }, (socket) => this.#serve(socket));
+    this.#remotes = options.targets.map((target) => ({ target, address: formatAddress(target), active: true, checking: false }));
+    this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true, ...tcpKeepAliveOptions }, (socket) => this.#serve(socket));
     this.#monitor = options.clock.every(options.retryMs, () => {
       for (const remote of this.#remotes) if (!remote.active && !remote.checking) this.#reactivate(remote);
     });
@@ -131,7 +131,7 @@ export class TcpGateway {
       return;
     }
     const { host, port } = remote.target;
-    const member = connect({ host, port, noDelay: true, allowHalfOpen: true, ...probed });
+    const member = connect({ host, port, noDelay: true, allowHalfOpen: true, ...tcpKeepAliveOptions });
     this.#track(member);
     let connected = false;
     const failed = (error: Error): void => {
@@ -146,12 +146,12 @@ export class TcpGateway {
         this.#log.warn('deactivated endpoint', {
           address: remote.address,
           interval: formatDuration(this.#retryMs),
-          error: dialText(remote.address, error),
+          error: formatDialError(remote.address, error),
         });
       }
       this.#dial(client);
     };
-    member.setTimeout(dialMs, () => member.destroy(new Error('i/o timeout')));
+    member.setTimeout(dialTimeoutMs, () => member.destroy(new Error('i/o timeout')));
     member.on('error', failed);
     member.once('connect', () => {
       connected = true;
@@ -199,7 +199,7 @@ export class TcpGateway {
     const { host, port } = remote.target;
     const socket = connect({ host, port });
     this.#track(socket);
-    socket.setTimeout(dialMs, () => socket.destroy(new Error('i/o timeout')));
+    socket.setTimeout(dialTimeoutMs, () => socket.destroy(new Error('i/o timeout')));
     socket.once('connect', () => {
       remote.checking = false;
       remote.active = true;
@@ -213,18 +213,18 @@ export class TcpGateway {
       this.#log.warn('failed to activate endpoint (stay inactive for another interval)', {
         address: remote.address,
         interval: formatDuration(this.#retryMs),
-        error: dialText(remote.address, error),
+        error: formatDialError(remote.address, error),
       });
     });
   }
 }
 
-function addressText({ host, port }: GatewayTarget): string {
+function formatAddress({ host, port }: TcpGatewayTarget): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /** Formats the error like Go. */
-function dialText(address: string, error: Error): string {
+function formatDialError(address: string, error: Error): string {
   const words: Readonly<Record<string, string>> = {
     ECONNREFUSED: 'connect: connection refused',
     EHOSTUNREACH: 'connect: no route to host',

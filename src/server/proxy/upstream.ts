@@ -1,14 +1,14 @@
 /** Forwards calls to the members with the caller's credentials, deadline and cancellation. */
 import type { MethodDef } from '../../api/gen/methods.ts';
-import type { Codec, Init } from '../../api/proto-io.ts';
+import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { CallLayer } from '../../client/layer.ts';
-import type { HandlerTable, Metadata, PeerInfo, StreamCall, UnaryCall } from '../../wire/call.ts';
-import { forwardedFor, forwardedHeader } from '../../wire/metadata.ts';
-import { identityOf, type Identity } from './identity.ts';
+import type { GrpcHandlerTable, CallMetadata, CallPeerInfo, StreamCall, UnaryCall } from '../../wire/call.ts';
+import { forwardedForAddresses, forwardedForHeader } from '../../wire/metadata.ts';
+import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 
-export class Upstream {
+export class ProxyUpstream {
   readonly layer: CallLayer;
   readonly clock: Clock;
   /** Whether answers can be forwarded as bytes, because no layer changes them. */
@@ -22,22 +22,22 @@ export class Upstream {
   }
 
   /** Sends the call and returns the encoded answer. @throws RpcError */
-  async bytes<Req, Res>(call: UnaryCall<Req, Res>, request: Init<Req>, identity: Identity): Promise<Uint8Array> {
+  async bytes<Req, Res>(call: UnaryCall<Req, Res>, request: MessageInit<Req>, identity: CallerIdentity): Promise<Uint8Array> {
     const options = this.#options(call, identity);
-    if (this.raw) return this.layer.call(this.#bare(call.method as MethodDef<Req, Res>), request, options);
+    if (this.raw) return this.layer.call(this.#rawMethod(call.method as MethodDef<Req, Res>), request, options);
     const method = call.method as MethodDef<Req, Res>;
-    return method.response.encode((await this.layer.call(method, request, options)) as Init<Res>);
+    return method.response.encode((await this.layer.call(method, request, options)) as MessageInit<Res>);
   }
 
   /** Forwards a unary method unchanged. */
-  pass<Req, Res>(table: HandlerTable, method: MethodDef<Req, Res>): void {
+  pass<Req, Res>(table: GrpcHandlerTable, method: MethodDef<Req, Res>): void {
     table.addUnary<Req, Res>(method, (call) => this.forward(call));
   }
 
   forward<Req, Res>(call: UnaryCall<Req, Res>): void {
-    this.bytes(call, call.request as Init<Req>, identityOf(call.metadata)).then(
+    this.bytes(call, call.request as MessageInit<Req>, identityFromMetadata(call.metadata)).then(
       (body) => call.replyEncoded([body]),
-      (error: unknown) => call.fail(statusOf(error)),
+      (error: unknown) => call.fail(upstreamErrorStatus(error)),
     );
   }
 
@@ -45,7 +45,7 @@ export class Upstream {
    * Forwards a method with streamed answers unchanged. While the client does not read, the member
    * is paused.
    */
-  passStream<Req, Res>(table: HandlerTable, method: MethodDef<Req, Res>): void {
+  forwardStream<Req, Res>(table: GrpcHandlerTable, method: MethodDef<Req, Res>): void {
     table.addStream<Req, Res>(method, (call) => {
       call.onMessage = (request) => void this.#relay(call, method, request);
     });
@@ -57,8 +57,8 @@ export class Upstream {
       cancelled = true;
     };
     try {
-      const options = { metadata: metadataFor(call, identityOf(call.metadata)), timeoutMs: this.#leftMs(call.deadline) };
-      const { stream } = await this.layer.stream(this.raw ? (this.#bare(method) as unknown as MethodDef<Req, Res>) : method, options);
+      const options = { metadata: forwardedMetadata(call, identityFromMetadata(call.metadata)), timeoutMs: this.#remainingMs(call.deadline) };
+      const { stream } = await this.layer.stream(this.raw ? (this.#rawMethod(method) as unknown as MethodDef<Req, Res>) : method, options);
       if (cancelled) return stream.cancel();
       call.onCancel = () => stream.cancel();
       call.onDrain = () => stream.resume();
@@ -67,28 +67,28 @@ export class Upstream {
         if (!room) stream.pause();
       };
       stream.onEnd = (status) => (status.code === Code.OK ? call.end() : call.fail(status));
-      stream.send(request as Init<Req>);
+      stream.send(request as MessageInit<Req>);
       stream.halfClose();
     } catch (error) {
-      call.fail(statusOf(error));
+      call.fail(upstreamErrorStatus(error));
     }
   }
 
-  #options(call: UnaryCall<never, never> | UnaryCall, identity: Identity): Parameters<CallLayer['call']>[2] {
+  #options(call: UnaryCall<never, never> | UnaryCall, identity: CallerIdentity): Parameters<CallLayer['call']>[2] {
     const abort = new AbortController();
     call.onCancel = () => abort.abort();
-    return { metadata: metadataFor(call, identity), signal: abort.signal, timeoutMs: this.#leftMs(call.deadline) };
+    return { metadata: forwardedMetadata(call, identity), signal: abort.signal, timeoutMs: this.#remainingMs(call.deadline) };
   }
 
-  #leftMs(deadline: number): number | undefined {
+  #remainingMs(deadline: number): number | undefined {
     return deadline === Infinity ? undefined : Math.max(1, deadline - this.clock.mono());
   }
 
   /** The same method, but with undecoded answers. */
-  #bare<Req, Res>(method: MethodDef<Req, Res>): MethodDef<Req, Uint8Array> {
+  #rawMethod<Req, Res>(method: MethodDef<Req, Res>): MethodDef<Req, Uint8Array> {
     let bare = this.#methods.get(method.path) as MethodDef<Req, Uint8Array> | undefined;
     if (bare === undefined) {
-      bare = { ...method, response: undecoded };
+      bare = { ...method, response: rawBytesCodec };
       this.#methods.set(method.path, bare as MethodDef<never, Uint8Array>);
     }
     return bare;
@@ -99,15 +99,15 @@ export class Upstream {
  * Names the client to the members, for their audit log, and so that one client's wrong passwords do
  * not delay others.
  */
-function metadataFor(
-  call: { readonly metadata: Metadata; readonly peer?: PeerInfo },
-  identity: Identity,
+function forwardedMetadata(
+  call: { readonly metadata: CallMetadata; readonly peer?: CallPeerInfo },
+  identity: CallerIdentity,
 ): Readonly<Record<string, string>> {
-  const named = [forwardedFor(call.metadata), call.peer?.address ?? ''].filter((address) => address !== '');
-  return named.length === 0 ? identity.metadata : { ...identity.metadata, [forwardedHeader]: named.join(', ') };
+  const named = [forwardedForAddresses(call.metadata), call.peer?.address ?? ''].filter((address) => address !== '');
+  return named.length === 0 ? identity.metadata : { ...identity.metadata, [forwardedForHeader]: named.join(', ') };
 }
 
-const undecoded: Codec<Uint8Array> = {
+const rawBytesCodec: ProtoCodec<Uint8Array> = {
   typeName: 'bytes',
   create: () => new Uint8Array(0),
   encode: (body) => body,
@@ -116,7 +116,7 @@ const undecoded: Codec<Uint8Array> = {
   read: (r, end) => r.buf.subarray(r.pos, end),
 };
 
-export function statusOf(error: unknown): Status {
+export function upstreamErrorStatus(error: unknown): Status {
   if (error instanceof RpcError) return error.status;
   return { code: Code.Unknown, message: error instanceof Error ? error.message : String(error) };
 }

@@ -13,13 +13,13 @@
  */
 import { type ResponseHeader, WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import type { Event, KeyValue } from '../../api/gen/mvccpb.ts';
-import type { Init } from '../../api/proto-io.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { isStaleReason, WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
+import { isStaleTokenCancelReason, WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
 import type { CallLayer } from '../../client/layer.ts';
-import { revisionOf } from '../../client/revision.ts';
-import type { Identity } from './identity.ts';
+import { responseRevision } from '../../client/revision.ts';
+import type { CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 
 /**
@@ -30,14 +30,14 @@ const mergeMs = 250;
 const mergeMsMax = 8000;
 
 /** One watcher of one client, which receives the events of a group. */
-export interface Receiver {
+export interface WatchReceiver {
   /** Events before this were delivered or are not wanted. */
   nextRevision: number;
   /**
    * Delivers a batch, which contains only whole revisions; sets `nextRevision`. `header`: the
    * encoded field.
    */
-  events(header: Uint8Array, batch: EncodedBatch): void;
+  events(header: Uint8Array, batch: EncodedEventBatch): void;
   progress(header: Uint8Array, revision: number): void;
   /** Called when the members cancelled the watch; nothing follows. */
   canceled(header: Uint8Array, compactRevision: number, reason: string): void;
@@ -45,7 +45,7 @@ export interface Receiver {
 }
 
 /** At least one event, encoded once for all receivers. */
-export class EncodedBatch {
+export class EncodedEventBatch {
   readonly events: readonly Event[];
   readonly encoded: readonly Uint8Array[];
   /** The revision of each event, ascending. */
@@ -70,13 +70,13 @@ export class EncodedBatch {
 }
 
 /** Encodes the `header` field of a WatchResponse, with another revision if one is given. */
-export function encodeHeader(header: Init<ResponseHeader> | undefined, revision?: number): Uint8Array {
+export function encodeWatchHeader(header: MessageInit<ResponseHeader> | undefined, revision?: number): Uint8Array {
   return WatchResponse.encode({ header: revision === undefined ? header : { ...header, revision } });
 }
 
 /** The stream to a member that all watches of one identity share. */
-export class WatchHub {
-  readonly identity: Identity;
+export class ProxyWatchHub {
+  readonly identity: CallerIdentity;
   readonly clock: Clock;
   readonly metrics: ProxyMetrics;
   readonly client: WatchClient;
@@ -84,12 +84,12 @@ export class WatchHub {
   readonly onEvents: (events: readonly Event[]) => void;
   /** Called when a progress mark was delivered to all broadcasts. */
   onMark: ((revision: number, header: ResponseHeader | undefined) => void) | undefined;
-  readonly #groups = new Map<string, WatchGroup>();
+  readonly #groups = new Map<string, ProxyWatchGroup>();
   readonly #onIdle: () => void;
   #users = 0;
 
   constructor(options: {
-    readonly identity: Identity;
+    readonly identity: CallerIdentity;
     readonly layer: CallLayer;
     readonly clock: Clock;
     readonly metrics: ProxyMetrics;
@@ -100,16 +100,16 @@ export class WatchHub {
     this.clock = options.clock;
     this.metrics = options.metrics;
     this.client = new WatchClient(options.layer, { metadata: options.identity.metadata });
-    this.client.onProgress = (response) => this.onMark?.(revisionOf(response), response.header);
+    this.client.onProgress = (response) => this.onMark?.(responseRevision(response), response.header);
     this.onEvents = options.onEvents;
     this.#onIdle = options.onIdle;
   }
 
-  group(key: Uint8Array, end: Uint8Array, prevKv: boolean): WatchGroup {
+  group(key: Uint8Array, end: Uint8Array, prevKv: boolean): ProxyWatchGroup {
     const id = `${prevKv ? 'p' : ''}${key.length}:${Buffer.from(key).toString('latin1')}${Buffer.from(end).toString('latin1')}`;
     let group = this.#groups.get(id);
     if (group === undefined) {
-      group = new WatchGroup(this, key, end, prevKv, () => this.#groups.delete(id));
+      group = new ProxyWatchGroup(this, key, end, prevKv, () => this.#groups.delete(id));
       this.#groups.set(id, group);
     }
     return group;
@@ -127,18 +127,18 @@ export class WatchHub {
   }
 }
 
-export class WatchGroup {
-  readonly hub: WatchHub;
+export class ProxyWatchGroup {
+  readonly hub: ProxyWatchHub;
   readonly key: Uint8Array;
   readonly end: Uint8Array;
   readonly prevKv: boolean;
   readonly #onEmpty: () => void;
   /** In the order of their creation. */
-  #broadcasts: Broadcast[] = [];
+  #broadcasts: WatchBroadcast[] = [];
   #merging: Timer | undefined;
   #pauseMs = mergeMs;
 
-  constructor(hub: WatchHub, key: Uint8Array, end: Uint8Array, prevKv: boolean, onEmpty: () => void) {
+  constructor(hub: ProxyWatchHub, key: Uint8Array, end: Uint8Array, prevKv: boolean, onEmpty: () => void) {
     this.hub = hub;
     this.key = key;
     this.end = end;
@@ -151,14 +151,14 @@ export class WatchGroup {
    * newest broadcast is
    * @param storeRevision  the latest known revision of a member
    */
-  add(receiver: Receiver, fromNow: boolean, storeRevision: number): Broadcast {
-    let best: Broadcast | undefined;
+  add(receiver: WatchReceiver, fromNow: boolean, storeRevision: number): WatchBroadcast {
+    let best: WatchBroadcast | undefined;
     for (const b of this.#broadcasts) {
-      if (fromNow ? !b.servesPresent(receiver.nextRevision) : b.nextRevision > receiver.nextRevision) continue;
+      if (fromNow ? !b.acceptsCurrentWatcher(receiver.nextRevision) : b.nextRevision > receiver.nextRevision) continue;
       if (best === undefined || b.nextRevision > best.nextRevision) best = b;
     }
     if (best === undefined) {
-      best = new Broadcast(this, receiver.nextRevision, storeRevision);
+      best = new WatchBroadcast(this, receiver.nextRevision, storeRevision);
       this.#broadcasts.push(best);
       if (this.#broadcasts.length > 1) this.#mergeSoon();
     } else if (fromNow) receiver.nextRevision = Math.max(receiver.nextRevision, best.nextRevision);
@@ -169,7 +169,7 @@ export class WatchGroup {
   // ---- called by broadcasts
 
   /** Merges the broadcast with another one at the same revision. */
-  advanced(moved: Broadcast): void {
+  advanced(moved: WatchBroadcast): void {
     if (this.#broadcasts.length < 2) return;
     const into = this.#broadcasts.find((b) => b !== moved && b.nextRevision === moved.nextRevision);
     if (into === undefined) return;
@@ -177,7 +177,7 @@ export class WatchGroup {
     goes.moveTo(stays);
   }
 
-  gone(broadcast: Broadcast): void {
+  gone(broadcast: WatchBroadcast): void {
     this.#broadcasts = this.#broadcasts.filter((b) => b !== broadcast);
     if (this.#broadcasts.length < 2) {
       this.#merging?.cancel();
@@ -199,8 +199,8 @@ export class WatchGroup {
 }
 
 /** One watch on a member, and the watchers that it serves. */
-export class Broadcast {
-  readonly group: WatchGroup;
+export class WatchBroadcast {
+  readonly group: ProxyWatchGroup;
   /** Everything before this was delivered to the receivers. */
   nextRevision: number;
   /**
@@ -209,10 +209,10 @@ export class Broadcast {
    */
   #place: 'past' | 'present' | 'future';
   readonly #watcher: Watcher;
-  readonly #receivers = new Set<Receiver>();
-  #over = false;
+  readonly #receivers = new Set<WatchReceiver>();
+  #isClosed = false;
 
-  constructor(group: WatchGroup, startRevision: number, storeRevision: number) {
+  constructor(group: ProxyWatchGroup, startRevision: number, storeRevision: number) {
     this.group = group;
     this.nextRevision = startRevision;
     this.#place = startRevision <= storeRevision ? 'past' : startRevision > storeRevision + 1 ? 'future' : 'present';
@@ -221,50 +221,50 @@ export class Broadcast {
       { overlap: true },
     );
     this.#watcher.onBatch = (batch) => this.#deliver(batch);
-    this.#watcher.onEnd = (error) => this.#ended(error);
+    this.#watcher.onEnd = (error) => this.#onWatchEnd(error);
   }
 
   /**
    * Whether a watcher for new events can join. It would have to wait for a broadcast that is far
    * behind, and would miss events with one that begins in the future.
    */
-  servesPresent(revision: number): boolean {
+  acceptsCurrentWatcher(revision: number): boolean {
     return this.#place === 'present' || (this.#place === 'past' && this.nextRevision >= revision);
   }
 
-  add(receiver: Receiver): void {
+  add(receiver: WatchReceiver): void {
     this.#receivers.add(receiver);
     receiverBroadcast.set(receiver, this);
     if (this.#receivers.size > 1) this.group.hub.metrics.watchersCoalescing.add(1);
   }
 
-  remove(receiver: Receiver): void {
+  remove(receiver: WatchReceiver): void {
     if (!this.#receivers.delete(receiver)) return;
     receiverBroadcast.delete(receiver);
     if (this.#receivers.size > 0) this.group.hub.metrics.watchersCoalescing.add(-1);
     else this.#stop();
   }
 
-  moveTo(other: Broadcast): void {
+  moveTo(other: WatchBroadcast): void {
     if (this.#receivers.size > 1) this.group.hub.metrics.watchersCoalescing.add(1 - this.#receivers.size);
     for (const r of this.#receivers) other.add(r);
     this.#stop();
   }
 
   #stop(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#watcher.cancel();
     this.group.gone(this);
   }
 
   #deliver(batch: WatchBatch): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     const { hub } = this.group;
     if (batch.events.length > 0) {
       hub.onEvents(batch.events);
-      const encoded = new EncodedBatch(batch.events);
-      const header = encodeHeader(batch.raw.header);
+      const encoded = new EncodedEventBatch(batch.events);
+      const header = encodeWatchHeader(batch.raw.header);
       this.nextRevision = Math.max(this.nextRevision, encoded.lastRevision + 1);
       if (this.#place === 'future') this.#place = 'present';
       hub.metrics.eventsCoalescing.inc(this.#receivers.size - 1);
@@ -272,29 +272,29 @@ export class Broadcast {
       for (const r of [...this.#receivers]) r.events(header, encoded);
     } else {
       // A notification that does not cover this watch has an older revision than the member's.
-      const hasCaughtUp = batch.revision === revisionOf(batch.raw);
+      const hasCaughtUp = batch.revision === responseRevision(batch.raw);
       if (hasCaughtUp && (this.#place === 'past' || batch.revision + 1 >= this.nextRevision)) this.#place = 'present';
       this.nextRevision = Math.max(this.nextRevision, batch.revision + 1);
       if (batch.raw.watchId !== -1) {
-        const header = encodeHeader(batch.raw.header);
+        const header = encodeWatchHeader(batch.raw.header);
         for (const r of [...this.#receivers]) r.progress(header, batch.revision);
       }
     }
-    if (!this.#over) this.group.advanced(this);
+    if (!this.#isClosed) this.group.advanced(this);
   }
 
-  #ended(error: Error | undefined): void {
-    if (this.#over) return;
+  #onWatchEnd(error: Error | undefined): void {
+    if (this.#isClosed) return;
     this.group.gone(this);
     const receivers = [...this.#receivers];
     this.#receivers.clear();
     if (receivers.length > 1) this.group.hub.metrics.watchersCoalescing.add(1 - receivers.length);
     for (const r of receivers) receiverBroadcast.delete(r);
     const by = this.#watcher.canceledBy;
-    const header = encodeHeader(by?.header);
+    const header = encodeWatchHeader(by?.header);
     const reason = by?.cancelReason ?? (error instanceof RpcError ? error.status.message : '');
     for (const r of receivers) {
-      if (isStaleReason(reason)) r.failed(tokenEnded);
+      if (isStaleTokenCancelReason(reason)) r.failed(tokenExpiredStatus);
       else if (by !== undefined) r.canceled(header, by.compactRevision, by.cancelReason);
       else if (error instanceof RpcError) r.failed(error.status);
       else r.canceled(header, 0, error?.message ?? '');
@@ -307,11 +307,11 @@ export class Broadcast {
  * this status, clients reopen their stream with a new token, and continue after the last event. A
  * cancelled watch would end for good.
  */
-const tokenEnded: Status = Object.freeze({ code: Code.Unavailable, message: errors.invalidAuthToken.message });
+const tokenExpiredStatus: Status = Object.freeze({ code: Code.Unavailable, message: errors.invalidAuthToken.message });
 
 /** The broadcast that serves a receiver; merging changes it. */
-const receiverBroadcast = new WeakMap<Receiver, Broadcast>();
+const receiverBroadcast = new WeakMap<WatchReceiver, WatchBroadcast>();
 
-export function broadcastOf(receiver: Receiver): Broadcast | undefined {
+export function broadcastForReceiver(receiver: WatchReceiver): WatchBroadcast | undefined {
   return receiverBroadcast.get(receiver);
 }

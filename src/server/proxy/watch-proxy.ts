@@ -14,17 +14,17 @@ import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../api/
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { KV, Watch } from '../../api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
-import { compareBytes, copyBytes, isOpenEnd } from '../../base/bytes.ts';
+import { compareBytes, copyBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
-import { reasonOf } from '../../client/errors.ts';
+import { etcdErrorName } from '../../client/errors.ts';
 import { sleep } from '../../client/connection.ts';
-import type { HandlerTable, StreamCall } from '../../wire/call.ts';
-import { controlMessage, idField, type WireWatchId } from '../services/watch-encoder.ts';
-import { identityOf, type Identity } from './identity.ts';
+import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
+import { encodeWatchControlMessage, encodeWatchIdField, type WireWatchId } from '../services/watch-encoder.ts';
+import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 import type { RangeCache } from './range-cache.ts';
-import type { Upstream } from './upstream.ts';
-import { broadcastOf, type EncodedBatch, encodeHeader, type Receiver, WatchHub } from './watch-group.ts';
+import type { ProxyUpstream } from './upstream.ts';
+import { broadcastForReceiver, type EncodedEventBatch, encodeWatchHeader, type WatchReceiver, ProxyWatchHub } from './watch-group.ts';
 
 /** Maximum number of unsent bytes per client; above this, its watchers leave the shared watches. */
 const bufferedBytesMax = 4 * 1024 * 1024;
@@ -33,7 +33,7 @@ const requestsMax = 1024;
 /** Pause between attempts while no member answers, ms. */
 const retryMs = 300;
 /** Interval of requests for a progress mark that a client waits for, ms. */
-const markMs = 1000;
+const progressRequestMs = 1000;
 /**
  * Messages for clients that accept fragments are split at this size: etcd's default request limit
  * plus overhead.
@@ -46,38 +46,38 @@ const filterNoPut = 0;
 const filterNoDelete = 1;
 const fragmentField = Uint8Array.of(0x38, 1);
 
-interface Admission {
+interface PermissionCheck {
   readonly error?: Status | undefined;
   readonly header?: ResponseHeader | undefined;
 }
 
 export class WatchProxy {
   readonly log: Log;
-  readonly upstream: Upstream;
+  readonly upstream: ProxyUpstream;
   readonly #metrics: ProxyMetrics;
   readonly #cache: RangeCache;
-  readonly #hubs = new Map<string, { readonly hub: WatchHub; readonly waiting: Set<WatchSession>; timer: boolean }>();
+  readonly #hubs = new Map<string, { readonly hub: ProxyWatchHub; readonly waiting: Set<WatchSession>; timer: boolean }>();
   /** Permission checks that are pending, and requests that came after they were sent. */
-  readonly #asked = new Map<string, { next: Promise<Admission> | undefined; readonly running: Promise<Admission> }>();
+  readonly #permissionChecks = new Map<string, { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> }>();
 
-  constructor(options: { readonly upstream: Upstream; readonly metrics: ProxyMetrics; readonly cache: RangeCache; readonly log: Log }) {
+  constructor(options: { readonly upstream: ProxyUpstream; readonly metrics: ProxyMetrics; readonly cache: RangeCache; readonly log: Log }) {
     this.upstream = options.upstream;
     this.#metrics = options.metrics;
     this.#cache = options.cache;
     this.log = options.log;
   }
 
-  register(table: HandlerTable): void {
+  register(table: GrpcHandlerTable): void {
     table.addStream(Watch.watch, (call) => {
       new WatchSession(this, call);
     });
   }
 
-  hub(identity: Identity): WatchHub {
+  hub(identity: CallerIdentity): ProxyWatchHub {
     let entry = this.#hubs.get(identity.key);
     if (entry === undefined) {
       const waiting = new Set<WatchSession>();
-      const hub = new WatchHub({
+      const hub = new ProxyWatchHub({
         identity,
         layer: this.upstream.layer,
         clock: this.upstream.clock,
@@ -98,7 +98,7 @@ export class WatchProxy {
   }
 
   /** Requests progress marks until the session gets one or ends. */
-  requestMark(identity: Identity, session: WatchSession): void {
+  requestProgressNotify(identity: CallerIdentity, session: WatchSession): void {
     const entry = this.#hubs.get(identity.key);
     if (entry === undefined) return;
     entry.waiting.add(session);
@@ -110,9 +110,9 @@ export class WatchProxy {
       entry.timer = entry.waiting.size > 0;
       if (!entry.timer) return;
       entry.hub.client.requestProgress();
-      this.upstream.clock.after(markMs, again);
+      this.upstream.clock.after(progressRequestMs, again);
     };
-    this.upstream.clock.after(markMs, again);
+    this.upstream.clock.after(progressRequestMs, again);
   }
 
   /**
@@ -120,9 +120,9 @@ export class WatchProxy {
    * come while a check is pending share the next one, since its answer may be older than what they
    * already know.
    */
-  admit(identity: Identity, key: Uint8Array, end: Uint8Array): Promise<Admission> {
+  admit(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
     const id = `${identity.key}\n${key.length}:${Buffer.from(key).toString('latin1')}${Buffer.from(end).toString('latin1')}`;
-    const known = this.#asked.get(id);
+    const known = this.#permissionChecks.get(id);
     if (known !== undefined) {
       known.next ??= known.running.then(() => this.#start(id, identity, key, end));
       return known.next;
@@ -130,17 +130,17 @@ export class WatchProxy {
     return this.#start(id, identity, key, end);
   }
 
-  #start(id: string, identity: Identity, key: Uint8Array, end: Uint8Array): Promise<Admission> {
-    const running = this.#ask(identity, key, end);
-    const entry: { next: Promise<Admission> | undefined; readonly running: Promise<Admission> } = { next: undefined, running };
-    this.#asked.set(id, entry);
+  #start(id: string, identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
+    const running = this.#checkPermission(identity, key, end);
+    const entry: { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> } = { next: undefined, running };
+    this.#permissionChecks.set(id, entry);
     void running.then(() => {
-      if (this.#asked.get(id) === entry && entry.next === undefined) this.#asked.delete(id);
+      if (this.#permissionChecks.get(id) === entry && entry.next === undefined) this.#permissionChecks.delete(id);
     });
     return running;
   }
 
-  async #ask(identity: Identity, key: Uint8Array, end: Uint8Array): Promise<Admission> {
+  async #checkPermission(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
     const { layer } = this.upstream;
     for (;;) {
       try {
@@ -153,7 +153,7 @@ export class WatchProxy {
       } catch (error) {
         if (!(error instanceof RpcError)) return { error: { code: Code.Unknown, message: String(error) } };
         // While members are away, the client waits, as it would for a single member.
-        if (error.code !== Code.Unavailable || reasonOf(error.status) === 'noLeader' || layer.closed) return { error: error.status };
+        if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed) return { error: error.status };
         await sleep(retryMs);
       }
     }
@@ -166,9 +166,9 @@ type WatchCall = StreamCall<WatchRequest, WatchResponse>;
  * A queued request. A new watch waits for its permission check, and later requests wait with it, so
  * that answers stay in order.
  */
-interface Turn {
+interface QueuedRequest {
   readonly request: WatchRequest;
-  admission: Admission | undefined;
+  admission: PermissionCheck | undefined;
 }
 
 /** One client's stream. */
@@ -176,10 +176,10 @@ class WatchSession {
   over = false;
   readonly #proxy: WatchProxy;
   readonly #call: WatchCall;
-  readonly #identity: Identity;
-  readonly #hub: WatchHub;
+  readonly #identity: CallerIdentity;
+  readonly #hub: ProxyWatchHub;
   readonly #watchers = new Map<WireWatchId, ProxyWatcher>();
-  #turns: Turn[] = [];
+  #requestQueue: QueuedRequest[] = [];
   #nextId = 0;
   /** Whether too much is buffered, so that no watcher of this stream is served. */
   #lagging = false;
@@ -189,7 +189,7 @@ class WatchSession {
   constructor(proxy: WatchProxy, call: WatchCall) {
     this.#proxy = proxy;
     this.#call = call;
-    this.#identity = identityOf(call.metadata);
+    this.#identity = identityFromMetadata(call.metadata);
     this.#hub = proxy.hub(this.#identity);
     this.#hub.enter();
     call.onMessage = (m) => this.#request(m);
@@ -200,9 +200,9 @@ class WatchSession {
   #close(): void {
     if (this.over) return;
     this.over = true;
-    for (const w of this.#watchers.values()) broadcastOf(w)?.remove(w);
+    for (const w of this.#watchers.values()) broadcastForReceiver(w)?.remove(w);
     this.#watchers.clear();
-    this.#turns = [];
+    this.#requestQueue = [];
     this.#hub.leave();
   }
 
@@ -213,8 +213,8 @@ class WatchSession {
   }
 
   #request(request: WatchRequest): void {
-    const turn: Turn = { request, admission: undefined };
-    this.#turns.push(turn);
+    const turn: QueuedRequest = { request, admission: undefined };
+    this.#requestQueue.push(turn);
     const create = request.createRequest;
     if (create === undefined || create.startRevision < 0 || isEmptyRange(create)) turn.admission = {};
     else {
@@ -223,43 +223,43 @@ class WatchSession {
       create.rangeEnd = copyBytes(create.rangeEnd);
       void this.#proxy.admit(this.#identity, create.key, create.rangeEnd).then((admission) => {
         turn.admission = admission;
-        this.#work();
+        this.#processQueue();
       });
     }
-    this.#hold();
-    this.#work();
+    this.#applyBackpressure();
+    this.#processQueue();
   }
 
-  #work(): void {
+  #processQueue(): void {
     while (!this.over) {
-      const admission = this.#turns[0]?.admission;
+      const admission = this.#requestQueue[0]?.admission;
       if (admission === undefined) break;
-      const request = (this.#turns.shift() as Turn).request;
+      const request = (this.#requestQueue.shift() as QueuedRequest).request;
       if (request.createRequest !== undefined) this.#create(request.createRequest, admission);
-      else if (request.cancelRequest !== undefined) this.#cancel(wireIdOf(request.cancelRequest.watchId));
-      else if (request.progressRequest !== undefined && this.#watchers.size > 0) this.#proxy.requestMark(this.#identity, this);
+      else if (request.cancelRequest !== undefined) this.#cancel(toWireWatchId(request.cancelRequest.watchId));
+      else if (request.progressRequest !== undefined && this.#watchers.size > 0) this.#proxy.requestProgressNotify(this.#identity, this);
     }
-    if (!this.over) this.#hold();
+    if (!this.over) this.#applyBackpressure();
   }
 
   /** Stops reading requests while too many are pending or too much is buffered. */
-  #hold(): void {
-    const hold = this.#lagging || this.#turns.length >= requestsMax;
+  #applyBackpressure(): void {
+    const hold = this.#lagging || this.#requestQueue.length >= requestsMax;
     if (hold === this.#held) return;
     this.#held = hold;
     if (hold) this.#call.pause();
     else this.#call.resume();
   }
 
-  #create(request: WatchCreateRequest, admission: Admission): void {
+  #create(request: WatchCreateRequest, admission: PermissionCheck): void {
     if (request.startRevision < 0) return this.#refuse(errors.compacted.message);
     if (isEmptyRange(request)) return this.#refuse('mvcc: watcher range is empty');
     if (admission.error !== undefined) {
-      if (reasonOf(admission.error) === 'noLeader') return this.fail(admission.error);
+      if (etcdErrorName(admission.error) === 'noLeader') return this.fail(admission.error);
       return this.#refuse(admission.error.message);
     }
     this.#lastHeader = admission.header;
-    let id = wireIdOf(request.watchId);
+    let id = toWireWatchId(request.watchId);
     if (id === 0) {
       while (this.#watchers.has(this.#nextId)) this.#nextId++;
       id = this.#nextId++;
@@ -270,22 +270,22 @@ class WatchSession {
     this.#watchers.set(id, watcher);
     if (!this.#lagging) watcher.join(fromNow, revision);
     const told = fromNow ? watcher.nextRevision - 1 : revision;
-    this.send(controlMessage(encodeHeader(admission.header, told), id, { created: true }));
+    this.send(encodeWatchControlMessage(encodeWatchHeader(admission.header, told), id, { created: true }));
     this.#proxy.log.debug('create watcher', { key: Buffer.from(request.key).toString(), end: Buffer.from(request.rangeEnd).toString() });
   }
 
   #refuse(reason: string): void {
     this.send(
-      controlMessage(encodeHeader(this.#lastHeader ?? {}), invalidWatchId, { created: true, canceled: true, cancelReason: reason }),
+      encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader ?? {}), invalidWatchId, { created: true, canceled: true, cancelReason: reason }),
     );
   }
 
   #cancel(id: WireWatchId): void {
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return;
-    broadcastOf(watcher)?.remove(watcher);
+    broadcastForReceiver(watcher)?.remove(watcher);
     this.#watchers.delete(id);
-    this.send(controlMessage(encodeHeader(this.#lastHeader ?? {}), id, { canceled: true }));
+    this.send(encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader ?? {}), id, { canceled: true }));
   }
 
   forget(id: WireWatchId): void {
@@ -299,8 +299,8 @@ class WatchSession {
   marked(revision: number, header: ResponseHeader | undefined): boolean {
     if (this.over) return true;
     if (this.#lagging) return false;
-    for (const w of this.#watchers.values()) if ((broadcastOf(w)?.nextRevision ?? 0) <= revision || w.lastRevision > revision) return false;
-    this.send(controlMessage(encodeHeader(header, revision), invalidWatchId, {}));
+    for (const w of this.#watchers.values()) if ((broadcastForReceiver(w)?.nextRevision ?? 0) <= revision || w.lastRevision > revision) return false;
+    this.send(encodeWatchControlMessage(encodeWatchHeader(header, revision), invalidWatchId, {}));
     return true;
   }
 
@@ -308,8 +308,8 @@ class WatchSession {
     if (this.over || this.#call.sendEncoded(parts) || this.#lagging) return;
     if (this.#call.bufferedBytes <= bufferedBytesMax) return;
     this.#lagging = true;
-    this.#hold();
-    for (const w of this.#watchers.values()) broadcastOf(w)?.remove(w);
+    this.#applyBackpressure();
+    for (const w of this.#watchers.values()) broadcastForReceiver(w)?.remove(w);
   }
 
   #drained(): void {
@@ -317,28 +317,28 @@ class WatchSession {
     this.#lagging = false;
     for (const w of [...this.#watchers.values()]) {
       if (this.#lagging) break;
-      if (broadcastOf(w) === undefined) w.join(false, this.#lastHeader?.revision ?? 0);
+      if (broadcastForReceiver(w) === undefined) w.join(false, this.#lastHeader?.revision ?? 0);
     }
-    this.#work();
+    this.#processQueue();
   }
 }
 
 /** Clients may choose any id; negative ones are encoded as bigint. */
-function wireIdOf(id: number): WireWatchId {
+function toWireWatchId(id: number): WireWatchId {
   return id < 0 ? BigInt(id) : id;
 }
 
 function isEmptyRange({ key, rangeEnd }: WatchCreateRequest): boolean {
-  if (rangeEnd.length === 0 || isOpenEnd(rangeEnd)) return false;
+  if (rangeEnd.length === 0 || isUnboundedRangeEnd(rangeEnd)) return false;
   return compareBytes(key.length === 0 ? zeroKey : key, rangeEnd) >= 0;
 }
 
-class ProxyWatcher implements Receiver {
+class ProxyWatcher implements WatchReceiver {
   nextRevision: number;
   /** The revision of the last batch that it has received. */
   lastRevision = 0;
   readonly #session: WatchSession;
-  readonly #hub: WatchHub;
+  readonly #hub: ProxyWatchHub;
   readonly #id: WireWatchId;
   readonly #idField: Uint8Array;
   readonly #key: Uint8Array;
@@ -349,11 +349,11 @@ class ProxyWatcher implements Receiver {
   readonly #progress: boolean;
   readonly #fragment: boolean;
 
-  constructor(session: WatchSession, hub: WatchHub, id: WireWatchId, request: WatchCreateRequest, nextRevision: number) {
+  constructor(session: WatchSession, hub: ProxyWatchHub, id: WireWatchId, request: WatchCreateRequest, nextRevision: number) {
     this.#session = session;
     this.#hub = hub;
     this.#id = id;
-    this.#idField = idField(id);
+    this.#idField = encodeWatchIdField(id);
     this.#key = request.key;
     this.#end = request.rangeEnd;
     this.#prevKv = request.prevKv;
@@ -369,7 +369,7 @@ class ProxyWatcher implements Receiver {
     this.#hub.group(this.#key, this.#end, this.#prevKv).add(this, fromNow, storeRevision);
   }
 
-  events(header: Uint8Array, batch: EncodedBatch): void {
+  events(header: Uint8Array, batch: EncodedEventBatch): void {
     if (batch.lastRevision < this.nextRevision) return;
     const from = this.nextRevision;
     this.lastRevision = batch.lastRevision;
@@ -407,7 +407,7 @@ class ProxyWatcher implements Receiver {
 
   canceled(header: Uint8Array, compactRevision: number, reason: string): void {
     this.#session.forget(this.#id);
-    this.#session.send(controlMessage(header, this.#id, { canceled: true, compactRevision, cancelReason: reason }));
+    this.#session.send(encodeWatchControlMessage(header, this.#id, { canceled: true, compactRevision, cancelReason: reason }));
   }
 
   failed(status: Status): void {

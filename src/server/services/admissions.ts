@@ -5,8 +5,8 @@
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Status } from '../../api/status.ts';
-import { must } from '../../base/invariant.ts';
-import type { Span } from '../../base/trace.ts';
+import { mustExist } from '../../base/invariant.ts';
+import type { TraceSpan } from '../../base/trace.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import type { ServiceContext } from './context.ts';
 
@@ -14,19 +14,19 @@ import type { ServiceContext } from './context.ts';
  * A handler that runs only for allowed calls. `info` is the caller; undefined when auth is off or
  * the call needs no user.
  */
-export type AdmittedHandler<Req, Res> = (call: UnaryCall<Req, Res>, info: AuthInfo | undefined) => void;
+export type AuthorizedHandler<Req, Res> = (call: UnaryCall<Req, Res>, info: AuthInfo | undefined) => void;
 
 /** Objects kept for reuse: about as many as there are reads in one turn. */
 const idleAdmissionsMax = 1024;
 
 /** Checks the unary calls of one method. */
-export class Admissions<Req, Res> {
+export class UnaryCallAdmission<Req, Res> {
   readonly #context: ServiceContext;
   readonly #method: MethodDef<Req, Res>;
-  readonly #handler: AdmittedHandler<Req, Res>;
-  readonly #idle: Admission<Req, Res>[] = [];
+  readonly #handler: AuthorizedHandler<Req, Res>;
+  readonly #idle: PendingAdmission<Req, Res>[] = [];
 
-  constructor(context: ServiceContext, method: MethodDef<Req, Res>, handler: AdmittedHandler<Req, Res>) {
+  constructor(context: ServiceContext, method: MethodDef<Req, Res>, handler: AuthorizedHandler<Req, Res>) {
     this.#context = context;
     this.#method = method;
     this.#handler = handler;
@@ -37,15 +37,15 @@ export class Admissions<Req, Res> {
     return this.#context.member.readAgreedMs;
   }
 
-  take(call: UnaryCall<Req, Res>): Admission<Req, Res> {
-    const admission = this.#idle.pop() ?? new Admission(this);
+  take(call: UnaryCall<Req, Res>): PendingAdmission<Req, Res> {
+    const admission = this.#idle.pop() ?? new PendingAdmission(this);
     admission.call = call;
     admission.waits = false;
     admission.wait = call.span?.work?.child('read index');
     return admission;
   }
 
-  release(admission: Admission<Req, Res>): void {
+  release(admission: PendingAdmission<Req, Res>): void {
     admission.call = undefined;
     admission.wait = undefined;
     if (this.#idle.length < idleAdmissionsMax) this.#idle.push(admission);
@@ -61,17 +61,17 @@ export class Admissions<Req, Res> {
  * A call that waits for a linearizable read. The object and its callback are reused for later
  * calls.
  */
-class Admission<Req, Res> {
+class PendingAdmission<Req, Res> {
   call: UnaryCall<Req, Res> | undefined;
   /** Whether the read could not be answered at once. */
   waits = false;
   /** The span of a traced call's waiting time. */
-  wait: Span | undefined;
+  wait: TraceSpan | undefined;
   readonly read: (error: Status | undefined) => void;
 
-  constructor(of: Admissions<Req, Res>) {
+  constructor(of: UnaryCallAdmission<Req, Res>) {
     this.read = (error) => {
-      const call = must(this.call, 'an admission under way has its call');
+      const call = mustExist(this.call, 'an admission under way has its call');
       if (this.wait !== undefined) this.wait.end();
       if (this.waits && error === undefined) call.agreedMs = of.agreedMs;
       of.release(this);

@@ -6,10 +6,10 @@ import { InternalRaftRequest, type AuthenticateRequest, type AuthenticateRespons
 import { Auth, type MethodDef } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { UnaryCall } from '../../wire/call.ts';
-import { forwardedFor } from '../../wire/metadata.ts';
+import { forwardedForAddresses } from '../../wire/metadata.ts';
 import type { ApplyResult, RaftRequest } from '../../api/proposal.ts';
 import type { LoginBackoff } from '../auth/login-backoff.ts';
-import { Proposal, type ServiceContext } from './context.ts';
+import { ProposalCall, type ServiceContext } from './context.ts';
 
 /**
  * How often a login starts again because users or roles changed meanwhile; then the client gets an
@@ -24,14 +24,14 @@ type AuthField = {
   [F in keyof InternalRaftRequest]: F extends `auth${string}` ? (F extends 'authenticate' ? never : F) : never;
 }[keyof InternalRaftRequest];
 
-export function registerAuth(context: ServiceContext): void {
+export function registerAuthService(context: ServiceContext): void {
   const forward = <F extends AuthField, Res>(method: MethodDef<NonNullable<InternalRaftRequest[F]>, Res>, field: F): void =>
     context.unary(method, (call, info) => {
       const request = InternalRaftRequest.create();
       request[field] = call.request as InternalRaftRequest[F];
       context.member.auth.prepare(request, (error, prepared) => {
         if (prepared === undefined) call.fail(error ?? errors.authFailed);
-        else context.member.propose(prepared, info, new Proposal(context, call));
+        else context.member.propose(prepared, info, new ProposalCall(context, call));
       });
     });
   forward(Auth.authEnable, 'authEnable');
@@ -56,7 +56,7 @@ export function registerAuth(context: ServiceContext): void {
     const { name: user, password } = call.request;
     // Only the last address was added by the connected proxy; the client may have invented the
     // others.
-    const client = forwardedFor(call.metadata).split(',').at(-1)?.trim();
+    const client = forwardedForAddresses(call.metadata).split(',').at(-1)?.trim();
     const { address, connection } = call.peer;
     const attempt = { from: connection === undefined ? address : `${address}:${connection}`, client, user, password };
     const looked = once((outcome: LoginOutcome) => logins.left(attempt, outcome));

@@ -5,17 +5,17 @@
 import { Backup, type ChangesRequest } from '../../api/gen/tsetcdpb.ts';
 import { Code, errors, RpcError } from '../../api/status.ts';
 import { emptyBytes } from '../../base/bytes.ts';
-import { keptRows, KeptRowsChanged } from '../mvcc/kept-rows.ts';
+import { listRowsKeptByCompaction, RetainedRowsChangedError } from '../mvcc/kept-rows.ts';
 import type { ServiceContext } from './context.ts';
-import { sendSnapshot } from './snapshot-stream.ts';
-import type { StreamRequest } from './stream-scope.ts';
+import { streamSnapshotToClient } from './snapshot-stream.ts';
+import type { GuardedStreamRequest } from './stream-scope.ts';
 
-export function registerBackup(context: ServiceContext): void {
+export function registerBackupService(context: ServiceContext): void {
   const { member, snapshots } = context;
   context.stream(
     Backup.changes,
     (scope) => {
-      let asked: StreamRequest<ChangesRequest> | undefined;
+      let asked: GuardedStreamRequest<ChangesRequest> | undefined;
       scope.onRequest = (request) => (asked = request);
       scope.call.onHalfClose = () => {
         const request = scope.over ? undefined : asked?.open();
@@ -32,16 +32,16 @@ export function registerBackup(context: ServiceContext): void {
             return member.kv.compactRev;
           },
         };
-        void sendSnapshot(context, scope, {
+        void streamSnapshotToClient(context, scope, {
           open: () => snapshots.open(revision),
           before: async (send) => {
             try {
-              for await (const kept of keptRows(store, revision, member.clock)) {
+              for await (const kept of listRowsKeptByCompaction(store, revision, member.clock)) {
                 if (scope.over) return;
                 await send({ compacted, kept, blob: emptyBytes, remainingBytes: 0 });
               }
             } catch (error) {
-              throw error instanceof KeptRowsChanged ? new RpcError({ code: Code.Aborted, message: error.message }) : error;
+              throw error instanceof RetainedRowsChangedError ? new RpcError({ code: Code.Aborted, message: error.message }) : error;
             }
           },
           message: (blob, remainingBytes) => ({ compacted, kept: emptyBytes, blob, remainingBytes }),

@@ -2,18 +2,18 @@
 import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
-import { must } from '../../base/invariant.ts';
-import type { MemberDone } from '../consensus/facade.ts';
+import { mustExist } from '../../base/invariant.ts';
+import type { MemberChangeCallback } from '../consensus/facade.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import type { UnaryCall } from '../../wire/call.ts';
-import { acceptOrFail, type ServiceContext } from './context.ts';
+import { failCallOnError, type ServiceContext } from './context.ts';
 
-const memberChangeTells = 'a change that was made tells the members';
+const memberChangeInvariant = 'a change that was made tells the members';
 
-export function registerCluster(context: ServiceContext): void {
+export function registerClusterService(context: ServiceContext): void {
   const { member } = context;
   context.unary(Cluster.memberList, (call) => {
-    const reply = (): void => call.reply({ header: context.headerMessage(0), members: member.cluster.members().map(wireMember) });
+    const reply = (): void => call.reply({ header: context.headerMessage(0), members: member.cluster.members().map(toWireMember) });
     if (!call.request.linearizable) return reply();
     member.linearizableRead((error) => {
       if (error !== undefined) call.fail(error);
@@ -23,14 +23,14 @@ export function registerCluster(context: ServiceContext): void {
   context.unary(
     Cluster.memberAdd,
     (call) => {
-      member.addMember(checkedPeerUrls(call.request.peerURLs) ?? [], call.request.isLearner, (error, result) => {
-        if (error !== undefined) return call.fail(wireError(error));
-        const { member: added, members } = must(result, memberChangeTells);
-        call.reply({ header: context.headerMessage(0), member: added && wireMember(added), members: members.map(wireMember) });
+      member.addMember(normalizePeerUrls(call.request.peerURLs) ?? [], call.request.isLearner, (error, result) => {
+        if (error !== undefined) return call.fail(memberErrorStatus(error));
+        const { member: added, members } = mustExist(result, memberChangeInvariant);
+        call.reply({ header: context.headerMessage(0), member: added && toWireMember(added), members: members.map(toWireMember) });
       });
     },
     // Check the URLs before the permissions, as etcd does.
-    { check: (call) => acceptOrFail(call, checkedPeerUrls(call.request.peerURLs) === undefined ? errors.memberBadURLs : undefined) },
+    { check: (call) => failCallOnError(call, normalizePeerUrls(call.request.peerURLs) === undefined ? errors.memberBadURLs : undefined) },
   );
   context.unary(Cluster.memberRemove, (call) => member.removeMember(call.request.ID, listReply(context, call)));
   context.unary(Cluster.memberUpdate, (call) => member.updateMember(call.request.ID, call.request.peerURLs, listReply(context, call)));
@@ -39,19 +39,19 @@ export function registerCluster(context: ServiceContext): void {
 
 type ListCall = Pick<UnaryCall<never, MemberListResponse>, 'reply' | 'fail'>;
 
-function listReply(context: ServiceContext, call: ListCall): MemberDone {
+function listReply(context: ServiceContext, call: ListCall): MemberChangeCallback {
   return (error, result) => {
-    if (error !== undefined) return call.fail(wireError(error));
-    call.reply({ header: context.headerMessage(0), members: must(result, memberChangeTells).members.map(wireMember) });
+    if (error !== undefined) return call.fail(memberErrorStatus(error));
+    call.reply({ header: context.headerMessage(0), members: mustExist(result, memberChangeInvariant).members.map(toWireMember) });
   };
 }
 
 /** etcd has a code for "not enough started members", but sends it as Unknown. */
-function wireError(error: Status): Status {
+function memberErrorStatus(error: Status): Status {
   return error === errors.memberNotEnoughStarted ? errors.memberNotEnoughStartedUnknown : error;
 }
 
-export function wireMember(m: ClusterMember): Member {
+export function toWireMember(m: ClusterMember): Member {
   return { ID: m.id, name: m.name, peerURLs: [...m.peerUrls], clientURLs: [...m.clientUrls], isLearner: m.isLearner };
 }
 
@@ -59,7 +59,7 @@ export function wireMember(m: ClusterMember): Member {
  * Checks and sorts peer URLs by etcd's rules: scheme http, https, unix or unixs; a host with a port
  * (unix: anything); no path. Undefined when one is invalid or there are none.
  */
-export function checkedPeerUrls(urls: readonly string[]): string[] | undefined {
+export function normalizePeerUrls(urls: readonly string[]): string[] | undefined {
   if (urls.length === 0) return undefined;
   const out: string[] = [];
   for (const raw of urls) {

@@ -7,14 +7,14 @@ import type { TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
-import { utf8 } from '../../base/bytes.ts';
-import { Roster } from '../../base/roster.ts';
-import type { Slot } from '../../client/balancer.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { HandleList } from '../../base/roster.ts';
+import type { BalancerEndpoint } from '../../client/balancer.ts';
 import { Client, compare, op } from '../../client/client.ts';
-import { deletePlace, enlist, joinKey, lastBefore } from '../../client/turns.ts';
+import { deleteWaiterKey, joinLockQueue, lockWaiterKey, findPrecedingWaiter } from '../../client/turns.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { InProcessChannel } from '../../wire/in-process.ts';
-import { silentObserver } from '../../wire/observer.ts';
+import { noopCallObserver } from '../../wire/observer.ts';
 import type { ServiceContext } from './context.ts';
 
 /**
@@ -23,10 +23,10 @@ import type { ServiceContext } from './context.ts';
  */
 const sessionTtlSeconds = 60;
 /** How long a stop waits until the keys of waiting callers are deleted, ms. */
-const leaveMs = 1000;
+const waiterCleanupMs = 1000;
 
 /** A key in the queue of a lock or an election. */
-export interface Place {
+export interface WaitQueueEntry {
   readonly prefix: Uint8Array;
   readonly key: Uint8Array;
   readonly lease: bigint;
@@ -38,16 +38,16 @@ export interface Place {
   readonly response: TxnResponse;
 }
 
-export class ConcurrencyCalls {
+export class LockElectionContext {
   readonly context: ServiceContext;
   readonly #channel: InProcessChannel;
   /** Ends a call; resolves when its caller is answered. */
-  readonly #enders = new Roster<() => Promise<void>>();
+  readonly #abortCallbacks = new HandleList<() => Promise<void>>();
 
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
     this.context = context;
-    this.#channel = new InProcessChannel({ table, clock: member.clock, observer: audit?.over(silentObserver), onHandlerError });
+    this.#channel = new InProcessChannel({ table, clock: member.clock, observer: audit?.over(noopCallObserver), onHandlerError });
   }
 
   /**
@@ -63,7 +63,7 @@ export class ConcurrencyCalls {
       closed: false,
       call: (method, request, options) => channel.unary(method, request, { ...options, ...caller }),
       stream: (method) =>
-        Promise.resolve({ stream: channel.stream(method, caller), slot: { endpoint: { text: channel.endpoint } } as Slot }),
+        Promise.resolve({ stream: channel.stream(method, caller), slot: { endpoint: { text: channel.endpoint } } as BalancerEndpoint }),
       streamFailed() {},
       login: () => Promise.resolve(),
       forgetToken: () => false,
@@ -84,13 +84,13 @@ export class ConcurrencyCalls {
       const answered = answer(this.client(call), call.request, gone)
         .finally(() => {
           forget();
-          this.#enders.delete(number);
+          this.#abortCallbacks.delete(number);
         })
         .then(
           (response) => call.reply(response),
-          (error: unknown) => call.fail(unknownStatus(error)),
+          (error: unknown) => call.fail(toUnknownStatus(error)),
         );
-      const number = this.#enders.add(() => {
+      const number = this.#abortCallbacks.add(() => {
         stop();
         return answered;
       });
@@ -102,10 +102,10 @@ export class ConcurrencyCalls {
    * a key that stayed would block the queue for as long as its lease.
    */
   async endWaits(): Promise<void> {
-    if (this.#enders.size === 0) return;
+    if (this.#abortCallbacks.size === 0) return;
     await new Promise<void>((resolve) => {
-      const timer = this.context.member.clock.after(leaveMs, resolve);
-      void Promise.all(this.#enders.items().map((end) => end())).finally(() => {
+      const timer = this.context.member.clock.after(waiterCleanupMs, resolve);
+      void Promise.all(this.#abortCallbacks.items().map((end) => end())).finally(() => {
         timer.cancel();
         resolve();
       });
@@ -116,27 +116,27 @@ export class ConcurrencyCalls {
    * Writes the caller's key under `name/`, and waits for its turn with `wait`. If that fails, or if
    * the caller has left, the key leaves the queue.
    */
-  async inLine<T>(
+  async enqueueAndWait<T>(
     client: Client,
     wanted: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
     { signal }: AbortController,
-    wait: (place: Place) => Promise<T>,
+    wait: (place: WaitQueueEntry) => Promise<T>,
   ): Promise<T> {
-    const lease = await leaseOf(client, wanted.lease);
+    const lease = await ensureSessionLease(client, wanted.lease);
     signal.throwIfAborted();
-    const prefix = prefixOf(wanted.name);
-    const key = joinKey(prefix, lease);
+    const prefix = waitQueuePrefix(wanted.name);
+    const key = lockWaiterKey(prefix, lease);
     // Without the signal: the key must be deleted if it was written.
-    const entered = await enlist({ client, lease }, prefix, key, wanted.value, {});
+    const entered = await joinLockQueue({ client, lease }, prefix, key, wanted.value, {});
     try {
       const result = await wait({ prefix, key, lease, ...entered });
       signal.throwIfAborted();
       return result;
     } catch (error) {
       // Only the caller of this call knows a lease that was created for it.
-      const leaves = wanted.lease === 0n ? deletePlace(client, key, entered.revision, {}) : leaveQueue(client, { prefix, key, ...entered });
+      const leaves = wanted.lease === 0n ? deleteWaiterKey(client, key, entered.revision, {}) : leaveQueue(client, { prefix, key, ...entered });
       await leaves.catch((failure: unknown) =>
-        this.context.member.log.warn('failed to withdraw an abandoned lock or candidate', { error: unknownStatus(failure).message }),
+        this.context.member.log.warn('failed to withdraw an abandoned lock or candidate', { error: toUnknownStatus(failure).message }),
       );
       throw error;
     }
@@ -148,9 +148,9 @@ export class ConcurrencyCalls {
  * caller may have repeated the call, on another member too, and that one found the key and took the
  * lock or won the election.
  */
-async function leaveQueue(client: Client, { prefix, key, revision }: Pick<Place, 'prefix' | 'key' | 'revision'>): Promise<void> {
+async function leaveQueue(client: Client, { prefix, key, revision }: Pick<WaitQueueEntry, 'prefix' | 'key' | 'revision'>): Promise<void> {
   for (;;) {
-    const { place } = await lastBefore(client, prefix, revision, {});
+    const { place } = await findPrecedingWaiter(client, prefix, revision, {});
     if (place === undefined) return;
     const { succeeded, responses } = await client
       .txn()
@@ -163,14 +163,14 @@ async function leaveQueue(client: Client, { prefix, key, revision }: Pick<Place,
 }
 
 /** The caller's lease, or a new one. */
-export async function leaseOf(client: Client, lease: bigint): Promise<bigint> {
+export async function ensureSessionLease(client: Client, lease: bigint): Promise<bigint> {
   return lease === 0n ? (await client.grantLease(sessionTtlSeconds)).ID : lease;
 }
 
-export const prefixOf = (name: Uint8Array): Uint8Array => Buffer.concat([name, utf8('/')]);
+export const waitQueuePrefix = (name: Uint8Array): Uint8Array => Buffer.concat([name, utf8Bytes('/')]);
 
 /** etcd's lock and election services keep only the text of an error. */
-export function unknownStatus(error: unknown): Status {
+export function toUnknownStatus(error: unknown): Status {
   const message = error instanceof Error ? error.message : String(error);
   return message === errors.stopped.message ? errors.stopped : { code: Code.Unknown, message };
 }

@@ -2,35 +2,35 @@
  * The common part of all services: permission checks, response headers, and sending requests
  * through raft.
  *
- * This is on the hot path: a put creates one `Proposal` object and one header (cached while
+ * This is on the hot path: a put creates one `ProposalCall` object and one header (cached while
  * revision and term stay the same), and neither promises nor closures.
  */
-import { StreamScope } from './stream-scope.ts';
-import { Admissions, type AdmittedHandler } from './admissions.ts';
+import { StreamCallScope } from './stream-scope.ts';
+import { UnaryCallAdmission, type AuthorizedHandler } from './admissions.ts';
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
-import type { Span } from '../../base/trace.ts';
-import type { HandlerTable, Metadata, UnaryCall } from '../../wire/call.ts';
-import type { ApplyResult, AuthInfo, Completion, RaftRequest } from '../../api/proposal.ts';
+import type { TraceSpan } from '../../base/trace.ts';
+import type { GrpcHandlerTable, CallMetadata, UnaryCall } from '../../wire/call.ts';
+import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
 import { LoginBackoff } from '../auth/login-backoff.ts';
-import { authorize, isAnonymous, mustHaveRule, type CallScope } from '../auth/rules.ts';
+import { authorizeRpc, allowsAnonymousCall, assertHasAuthRule, type RpcAuthScope } from '../auth/rules.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { defaultServiceLimits, type ServiceLimits } from './limits.ts';
-import type { SnapshotSource } from './snapshot-source.ts';
+import type { DbSnapshotSource } from './snapshot-source.ts';
 import type { AuditLog } from '../observe/audit-log.ts';
 import type { RevisionTimes } from '../observe/revision-times.ts';
-import { WatchTimes } from '../observe/watch-times.ts';
-import { HealthState } from './health.ts';
-import { beginWork } from '../observe/work-spans.ts';
+import { WatchSendMetrics } from '../observe/watch-times.ts';
+import { GrpcHealthState } from './health.ts';
+import { beginRequestSpan } from '../observe/work-spans.ts';
 
 const utf8Strict = new TextDecoder('utf-8', { fatal: true });
 
 /** The services' dependencies besides the member. */
 export interface ServiceDependencies {
-  readonly snapshots: SnapshotSource;
-  readonly watchTimes?: WatchTimes | undefined;
+  readonly snapshots: DbSnapshotSource;
+  readonly watchTimes?: WatchSendMetrics | undefined;
   readonly limits?: ServiceLimits | undefined;
   /** Records the requests of streams. */
   readonly audit?: AuditLog | undefined;
@@ -40,7 +40,7 @@ export interface ServiceDependencies {
 }
 
 /** Checks before a method's handler runs. */
-export interface MethodRule<Req, Res = unknown> {
+export interface MethodAdmissionRule<Req, Res = unknown> {
   /** Whether a learner may serve this request; without it, a learner serves none. */
   readonly learner?: ((request: Req) => boolean) | undefined;
   /**
@@ -58,7 +58,7 @@ export interface MethodRule<Req, Res = unknown> {
 }
 
 /** Methods for which a small request may have a large answer. */
-const largeAnswers: ReadonlySet<string> = new Set(
+const largeResponseMethods: ReadonlySet<string> = new Set(
   [
     KV.range,
     KV.deleteRange,
@@ -73,36 +73,36 @@ const largeAnswers: ReadonlySet<string> = new Set(
 );
 
 /** The parts of a call that permission checks need. */
-export type Caller = Pick<UnaryCall, 'metadata' | 'peer' | 'fail' | 'user'>;
+export type RpcCaller = Pick<UnaryCall, 'metadata' | 'peer' | 'fail' | 'user'>;
 
 /** The parts of a unary call that a proposal needs, whatever its message types. */
-export type EncodedCall = Pick<UnaryCall, 'method' | 'request' | 'requestBytes' | 'metadata' | 'peer' | 'fail' | 'replyEncoded' | 'span'>;
+export type EncodedUnaryCall = Pick<UnaryCall, 'method' | 'request' | 'requestBytes' | 'metadata' | 'peer' | 'fail' | 'replyEncoded' | 'span'>;
 
 export class ServiceContext {
   readonly member: MemberFacade;
-  readonly snapshots: SnapshotSource;
-  readonly watchTimes: WatchTimes;
+  readonly snapshots: DbSnapshotSource;
+  readonly watchTimes: WatchSendMetrics;
   readonly limits: ServiceLimits;
   readonly audit: AuditLog | undefined;
   readonly logins: LoginBackoff;
-  readonly table: HandlerTable;
-  readonly health: HealthState;
+  readonly table: GrpcHandlerTable;
+  readonly health: GrpcHealthState;
   /** The header's cluster and member id fields. */
   readonly #ids: Uint8Array;
-  readonly #authScope: CallScope;
+  readonly #authScope: RpcAuthScope;
   #headerRev = -1;
   #headerTerm = -1;
   #header: Uint8Array = new Uint8Array(0);
 
-  constructor(table: HandlerTable, member: MemberFacade, dependencies: ServiceDependencies) {
+  constructor(table: GrpcHandlerTable, member: MemberFacade, dependencies: ServiceDependencies) {
     this.table = table;
     this.member = member;
     this.snapshots = dependencies.snapshots;
-    this.watchTimes = dependencies.watchTimes ?? new WatchTimes();
+    this.watchTimes = dependencies.watchTimes ?? new WatchSendMetrics();
     this.limits = dependencies.limits ?? defaultServiceLimits;
     this.audit = dependencies.audit;
     this.logins = new LoginBackoff(member.clock, member.random);
-    this.health = new HealthState(member.log);
+    this.health = new GrpcHealthState(member.log);
     this.#authScope = { auth: member.auth };
     const ids = Buffer.alloc(22);
     let at = 0;
@@ -163,13 +163,13 @@ export class ServiceContext {
    * Registers a unary method. Its handler runs only after all common checks, including the
    * permission rules.
    */
-  unary<Req, Res>(method: MethodDef<Req, Res>, handler: AdmittedHandler<Req, Res>, rule?: MethodRule<Req, Res>): void {
-    mustHaveRule(method as unknown as MethodDef);
+  unary<Req, Res>(method: MethodDef<Req, Res>, handler: AuthorizedHandler<Req, Res>, rule?: MethodAdmissionRule<Req, Res>): void {
+    assertHasAuthRule(method as unknown as MethodDef);
     const { learner, check, read, short } = rule ?? {};
-    const admissions = new Admissions<Req, Res>(this, method, handler);
+    const admissions = new UnaryCallAdmission<Req, Res>(this, method, handler);
     const enter = (call: UnaryCall<Req, Res>): void => {
       if (check?.(call) === false) return;
-      if (call.span !== undefined) beginWork(call.span, method.path, call.request);
+      if (call.span !== undefined) beginRequestSpan(call.span, method.path, call.request);
       if (read?.(call.request) !== true) return admissions.enter(call);
       const admission = admissions.take(call);
       this.member.linearizableRead(admission.read);
@@ -181,7 +181,7 @@ export class ServiceContext {
       else if (this.#knowsToken(call.metadata)) enter(call);
       else this.#afterCatchUp(call, () => enter(call));
     };
-    this.table.addUnary<Req, Res>(method, admit, short ?? !largeAnswers.has(method.path));
+    this.table.addUnary<Req, Res>(method, admit, short ?? !largeResponseMethods.has(method.path));
   }
 
   /**
@@ -190,19 +190,19 @@ export class ServiceContext {
    */
   stream<Req, Res>(
     method: MethodDef<Req, Res>,
-    handler: (scope: StreamScope<Req, Res>) => void,
+    handler: (scope: StreamCallScope<Req, Res>) => void,
     rule?: { readonly learner?: boolean },
   ): void {
     const learner = rule?.learner ?? false;
-    mustHaveRule(method as unknown as MethodDef);
+    assertHasAuthRule(method as unknown as MethodDef);
     this.table.addStream<Req, Res>(method, (call) => {
       const refused = this.#admit(call.metadata, this.member.isLearner && !learner);
       if (refused !== undefined) call.fail(refused);
-      else if (this.#knowsToken(call.metadata)) handler(new StreamScope(this, method, call));
+      else if (this.#knowsToken(call.metadata)) handler(new StreamCallScope(this, method, call));
       else {
         call.pause();
         this.#afterCatchUp(call, () => {
-          handler(new StreamScope(this, method, call));
+          handler(new StreamCallScope(this, method, call));
           call.resume();
         });
       }
@@ -213,7 +213,7 @@ export class ServiceContext {
    * Whether this member has applied the entry that created the token. If not, the token is not
    * invalid; the member is behind.
    */
-  #knowsToken(metadata: Metadata): boolean {
+  #knowsToken(metadata: CallMetadata): boolean {
     const { auth } = this.member;
     return !auth.enabled || auth.tokenIndex(metadata) <= this.member.appliedIndex;
   }
@@ -225,7 +225,7 @@ export class ServiceContext {
     });
   }
 
-  #admit(metadata: Metadata, refuseAsLearner: boolean): Status | undefined {
+  #admit(metadata: CallMetadata, refuseAsLearner: boolean): Status | undefined {
     if (this.member.stopped) return errors.stopped;
     if (refuseAsLearner) return errors.notSupportedForLearner;
     if (metadata.size === 0) return undefined;
@@ -241,36 +241,36 @@ export class ServiceContext {
    *
    * @param request  the decoded request; for a streaming method, the current message
    */
-  authorize<Req, Res>(caller: Caller, method: MethodDef<Req, Res>, request: unknown): AuthInfo | undefined | false {
+  authorize<Req, Res>(caller: RpcCaller, method: MethodDef<Req, Res>, request: unknown): AuthInfo | undefined | false {
     const { auth } = this.member;
     if (!auth.enabled) return undefined;
-    const anonymous = isAnonymous(method as unknown as MethodDef, request);
+    const anonymous = allowsAnonymousCall(method as unknown as MethodDef, request);
     if (anonymous && this.audit === undefined) return undefined;
     const { error, info } = auth.authInfo(caller.metadata, caller.peer);
     caller.user = info?.username;
     if (anonymous) return undefined;
-    const refused = error ?? authorize(this.#authScope, method as unknown as MethodDef, info, request);
+    const refused = error ?? authorizeRpc(this.#authScope, method as unknown as MethodDef, info, request);
     if (refused === undefined) return info;
     caller.fail(refused);
     return false;
   }
 
   /** Checks the caller again after a wait, since roles may have changed. */
-  staleAuth(info: AuthInfo | undefined): Status | undefined {
+  recheckAuth(info: AuthInfo | undefined): Status | undefined {
     return info !== undefined && info.revision !== 0 && info.revision !== this.member.auth.revision ? errors.authOldRevision : undefined;
   }
 
   /** Sends the request through raft, and answers with the result of applying it. */
-  propose(call: EncodedCall, info: AuthInfo | undefined, request: RaftRequest): void {
-    this.member.propose(request, info, new Proposal(this, call));
+  propose(call: EncodedUnaryCall, info: AuthInfo | undefined, request: RaftRequest): void {
+    this.member.propose(request, info, new ProposalCall(this, call));
   }
 
   /**
    * Like `propose`, for a request that is forwarded in the client's encoding. `field` is its number
    * in InternalRaftRequest.
    */
-  proposeEncoded(call: EncodedCall, info: AuthInfo | undefined, field: number): void {
-    this.member.proposeEncoded(field, call.requestBytes, info, new Proposal(this, call), call.request);
+  proposeEncoded(call: EncodedUnaryCall, info: AuthInfo | undefined, field: number): void {
+    this.member.proposeEncoded(field, call.requestBytes, info, new ProposalCall(this, call), call.request);
   }
 
   /** The whole response body: the header, then the result of apply. */
@@ -289,12 +289,12 @@ export class ServiceContext {
 }
 
 /** A unary call that waits for its proposal to be applied. */
-export class Proposal implements Completion {
-  readonly span: Span | undefined;
+export class ProposalCall implements ProposalCallback {
+  readonly span: TraceSpan | undefined;
   readonly #context: ServiceContext;
-  readonly #call: EncodedCall;
+  readonly #call: EncodedUnaryCall;
 
-  constructor(context: ServiceContext, call: EncodedCall) {
+  constructor(context: ServiceContext, call: EncodedUnaryCall) {
     this.span = call.span?.work;
     this.#context = context;
     this.#call = call;
@@ -308,7 +308,7 @@ export class Proposal implements Completion {
 }
 
 /** Returns true when `error` is undefined; otherwise fails the call. */
-export function acceptOrFail(call: Pick<UnaryCall, 'fail'>, error: Status | undefined): boolean {
+export function failCallOnError(call: Pick<UnaryCall, 'fail'>, error: Status | undefined): boolean {
   if (error === undefined) return true;
   call.fail(error);
   return false;

@@ -8,18 +8,18 @@ import type { LeaderKey, LeaderRequest, LeaderResponse } from '../../api/gen/v3e
 import { errors, RpcError } from '../../api/status.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { compare, op, type Client, type Txn } from '../../client/client.ts';
-import { oldest, observeResponses } from '../../client/election.ts';
-import { waitForOlder } from '../../client/turns.ts';
-import { type ConcurrencyCalls, leaseOf, prefixOf, unknownStatus } from './concurrency-calls.ts';
-import type { StreamScope } from './stream-scope.ts';
+import { getElectionLeader, observeLeaderWithHeaders } from '../../client/election.ts';
+import { waitForEarlierWaiters } from '../../client/turns.ts';
+import { type LockElectionContext, ensureSessionLease, waitQueuePrefix, toUnknownStatus } from './concurrency-calls.ts';
+import type { StreamCallScope } from './stream-scope.ts';
 
-export function registerElection(calls: ConcurrencyCalls): void {
+export function registerElectionService(calls: LockElectionContext): void {
   calls.unary(Election.campaign, (client, request, gone) =>
-    calls.inLine(client, request, gone, async ({ prefix, key, revision, lease, owner, response }) => {
+    calls.enqueueAndWait(client, request, gone, async ({ prefix, key, revision, lease, owner, response }) => {
       const leader = { name: request.name, key, rev: revision, lease };
       const former = response.succeeded ? undefined : response.responses[0]?.responseRange?.kvs[0];
       if (former !== undefined && !equalBytes(former.value, request.value)) await proclaim(client, leader, request.value);
-      await waitForOlder(client, prefix, revision, gone);
+      await waitForEarlierWaiters(client, prefix, revision, gone);
       if (owner?.createRevision !== revision) {
         // The key ends with its lease. etcd then elects the candidate beside the real leader.
         const own = await client.getOne(key);
@@ -30,16 +30,16 @@ export function registerElection(calls: ConcurrencyCalls): void {
     }),
   );
   calls.unary(Election.proclaim, async (client, request) => {
-    const leader = await named(client, request.leader);
+    const leader = await resolveLeaderKey(client, request.leader);
     return { header: await proclaim(client, leader, request.value) };
   });
   calls.unary(Election.resign, async (client, request) => {
-    const leader = await named(client, request.leader);
-    const { header } = await ifOwned(client, leader).then(op.delete(leader.key)).commit();
+    const leader = await resolveLeaderKey(client, request.leader);
+    const { header } = await txnIfLeader(client, leader).then(op.delete(leader.key)).commit();
     return { header };
   });
   calls.unary(Election.leader, async (client, { name }) => {
-    const { header, kvs } = await oldest(client, prefixOf(name));
+    const { header, kvs } = await getElectionLeader(client, waitQueuePrefix(name));
     if (kvs[0] === undefined) throw new RpcError(errors.electionNoLeader);
     return { header, kv: kvs[0] };
   });
@@ -52,18 +52,18 @@ export function registerElection(calls: ConcurrencyCalls): void {
 }
 
 /** The leader in a request, with a lease. */
-async function named(client: Client, leader: LeaderKey | undefined): Promise<LeaderKey> {
+async function resolveLeaderKey(client: Client, leader: LeaderKey | undefined): Promise<LeaderKey> {
   if (leader === undefined) throw new RpcError(errors.electionLeaderMissing);
-  return { ...leader, lease: await leaseOf(client, leader.lease) };
+  return { ...leader, lease: await ensureSessionLease(client, leader.lease) };
 }
 
 /** A transaction on the condition that the key is still the one that the leader created. */
-function ifOwned(client: Client, { key, rev }: LeaderKey): Txn {
+function txnIfLeader(client: Client, { key, rev }: LeaderKey): Txn {
   return client.txn().if(compare.createRevision(key, '=', rev));
 }
 
 async function proclaim(client: Client, leader: LeaderKey, value: Uint8Array): Promise<ResponseHeader> {
-  const { succeeded, header } = await ifOwned(client, leader)
+  const { succeeded, header } = await txnIfLeader(client, leader)
     .then(op.put(leader.key, value, { lease: leader.lease }))
     .commit();
   if (!succeeded) throw new RpcError(errors.electionNotLeader);
@@ -71,19 +71,19 @@ async function proclaim(client: Client, leader: LeaderKey, value: Uint8Array): P
 }
 
 /** Sends each leader and each value it proclaims, in order of revision. */
-async function observe(calls: ConcurrencyCalls, scope: StreamScope<LeaderRequest, LeaderResponse>, { name }: LeaderRequest): Promise<void> {
+async function observe(calls: LockElectionContext, scope: StreamCallScope<LeaderRequest, LeaderResponse>, { name }: LeaderRequest): Promise<void> {
   const abort = new AbortController();
   let drained = (): void => {};
   scope.call.onDrain = () => drained();
-  scope.onOver(() => {
+  scope.onStreamEnd(() => {
     abort.abort();
     drained();
   });
   try {
-    for await (const response of observeResponses(calls.client(scope.call), prefixOf(name), { signal: abort.signal }))
+    for await (const response of observeLeaderWithHeaders(calls.client(scope.call), waitQueuePrefix(name), { signal: abort.signal }))
       if (!scope.call.send(response) && !scope.over) await new Promise<void>((resolve) => (drained = resolve));
   } catch (error) {
-    if (unknownStatus(error) === errors.stopped) scope.fail(errors.stopped);
+    if (toUnknownStatus(error) === errors.stopped) scope.fail(errors.stopped);
   }
   // As in etcd: if the server cannot observe, for example without permission, the stream ends
   // without an error.

@@ -1,57 +1,57 @@
 /**
  * Holds back the events of a watch stream for a moment, and then sends those of several revisions
- * in each message, and all messages together. For clients that ask for it (`gatherMetadata`), such
+ * in each message, and all messages together. For clients that ask for it (`watchBatchDelayMetadataKey`), such
  * as continuous backups.
  */
-import { gatherMetadata } from '../../api/metadata.ts';
+import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Metadata } from '../../wire/call.ts';
+import type { CallMetadata } from '../../wire/call.ts';
 import type { WatchDelivery, WatchEvent } from '../mvcc/types.ts';
-import { deliveryBytes } from '../mvcc/watcher.ts';
+import { watchDeliveryBytes } from '../mvcc/watcher.ts';
 
 /** The longest time that a client may ask for, ms. */
-const gatherMsMax = 1000;
+const batchDelayMsMax = 1000;
 /**
  * Streams of one member whose events are held back, since each has messages of its own, while
  * others share the bytes of their events. Further streams get each event at once.
  */
-export const gatheringStreamsMax = 100;
+export const batchingWatchStreamsMax = 100;
 /**
- * Bytes of one message. Small ones go directly to the connection's output (`copyBytesMax`), and so
+ * Bytes of one message. Small ones go directly to the connection's output (`inlineCopyBytesMax`), and so
  * do not fill the stream's queue.
  */
 const messageBytesMax = 4096;
 /** Bytes that are sent without waiting longer: the connection reuses output buffers of this size. */
-const gatheredBytesMax = 128 * 1024;
+const batchBytesMax = 128 * 1024;
 
 /** The time that a client asked for, ms; 0 if it wants each event at once. */
-export function gatherMsOf(metadata: Metadata): number {
-  const ms = Number(metadata.get(gatherMetadata)?.[0] ?? 0);
-  return ms > 0 ? Math.min(ms, gatherMsMax) : 0;
+export function parseWatchBatchDelayMs(metadata: CallMetadata): number {
+  const ms = Number(metadata.get(watchBatchDelayMetadataKey)?.[0] ?? 0);
+  return ms > 0 ? Math.min(ms, batchDelayMsMax) : 0;
 }
 
 /** A message to be sent, with whole revisions. */
-interface Gathered extends WatchDelivery {
+interface BatchedMessage extends WatchDelivery {
   rev: number;
   readonly events: WatchEvent[];
 }
 
-export interface GatheredEventsOptions {
+export interface WatchEventBatcherOptions {
   readonly clock: Clock;
   /** For how long an event may wait, ms. */
   readonly gatherMs: number;
   send(delivery: WatchDelivery): void;
 }
 
-export class GatheredEvents {
-  readonly #options: GatheredEventsOptions;
-  #messages: Gathered[] = [];
+export class WatchEventBatcher {
+  readonly #options: WatchEventBatcherOptions;
+  #messages: BatchedMessage[] = [];
   #bytes = 0;
   /** Bytes of the last message. */
   #lastBytes = 0;
   #timer: Timer | undefined;
 
-  constructor(options: GatheredEventsOptions) {
+  constructor(options: WatchEventBatcherOptions) {
     this.#options = options;
   }
 
@@ -60,7 +60,7 @@ export class GatheredEvents {
    * events. Everything before it has been sent then
    */
   take({ watcher, events, rev, compactRev }: WatchDelivery): boolean {
-    const bytes = deliveryBytes(events);
+    const bytes = watchDeliveryBytes(events);
     if (events.length === 0 || bytes > messageBytesMax) {
       this.flush();
       return false;
@@ -75,7 +75,7 @@ export class GatheredEvents {
       this.#lastBytes = bytes;
     }
     this.#bytes += bytes;
-    if (this.#bytes >= gatheredBytesMax) this.flush();
+    if (this.#bytes >= batchBytesMax) this.flush();
     else this.#timer ??= this.#options.clock.after(this.#options.gatherMs, () => this.flush());
     return true;
   }

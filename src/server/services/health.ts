@@ -5,10 +5,10 @@
 import { Health, HealthCheckResponse_ServingStatus as Serving } from '../../api/gen/grpc-health.ts';
 import { Code } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
-import type { HandlerTable } from '../../wire/call.ts';
+import type { GrpcHandlerTable } from '../../wire/call.ts';
 
 /** Whether the server accepts calls; watchers are told of changes. */
-export class HealthState {
+export class GrpcHealthState {
   #serving = true;
   readonly #log: Log;
   readonly #watchers = new Set<(status: number) => void>();
@@ -40,7 +40,7 @@ export class HealthState {
   }
 }
 
-export function registerHealth(table: HandlerTable, state: HealthState): void {
+export function registerHealthService(table: GrpcHandlerTable, state: GrpcHealthState): void {
   table.addUnary(Health.list, (call) => call.reply({ statuses: [{ key: '', value: { status: state.status } }] }));
   table.addUnary(Health.check, (call) => {
     if (call.request.service === '') call.reply({ status: state.status });

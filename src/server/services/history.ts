@@ -13,13 +13,13 @@ import type { ServiceContext } from './context.ts';
  */
 const revisionsMax = 100;
 
-export function registerHistory(context: ServiceContext, times: Pick<RevisionTimes, 'of'>): void {
+export function registerHistoryService(context: ServiceContext, times: Pick<RevisionTimes, 'of'>): void {
   const { member } = context;
   context.unary(
     History.written,
     (call) => {
       const { key, revisions } = call.request;
-      const asked = revisions.slice(0, revisionsMax).filter((revision) => isChange(member.backend, key, revision));
+      const asked = revisions.slice(0, revisionsMax).filter((revision) => keyChangedAt(member.backend, key, revision));
       call.reply({ written: asked.map((revision) => ({ revision, ...times.of(revision) })) });
     },
     { learner: () => true },
@@ -30,7 +30,7 @@ export function registerHistory(context: ServiceContext, times: Pick<RevisionTim
  * Whether the key was put or deleted at this revision. The caller has permission only for this key,
  * and must not learn about others.
  */
-function isChange(backend: Backend, key: Uint8Array, revision: number): boolean {
+function keyChangedAt(backend: Backend, key: Uint8Array, revision: number): boolean {
   const newest = backend.latest(key);
   if (newest === undefined || revision > newest.main || revision < 1) return false;
   if (newest.main === revision) return true;

@@ -6,13 +6,13 @@
  */
 import { writeBigVarint } from '../../base/varint.ts';
 import type { LeaseLeasesRequest, LeaseLeasesResponse } from '../../api/gen/etcdserverpb.ts';
-import { Turns, type Work } from '../../base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Lease } from '../lease/lessor.ts';
 import type { ServiceContext } from './context.ts';
 
-type Call = UnaryCall<LeaseLeasesRequest, LeaseLeasesResponse>;
+type LeaseListCall = UnaryCall<LeaseLeasesRequest, LeaseLeasesResponse>;
 
 /** Leases that are encoded without a pause, in about 0.2 ms. */
 const leasesPerPart = 1024;
@@ -21,20 +21,20 @@ const checksPerPart = 32;
 /** Tag, length, tag, and an id of 64 bits. */
 const leaseBytesMax = 13;
 
-export class LeaseLists {
+export class LeaseListResponder {
   readonly #context: ServiceContext;
-  readonly #turns: Turns;
-  #waiting: { readonly call: Call; readonly info: AuthInfo | undefined }[] = [];
+  readonly #turns: CooperativeScheduler;
+  #waiting: { readonly call: LeaseListCall; readonly info: AuthInfo | undefined }[] = [];
   #busy = false;
 
   constructor(context: ServiceContext) {
     this.#context = context;
-    this.#turns = new Turns(context.member.clock);
+    this.#turns = new CooperativeScheduler(context.member.clock);
   }
 
-  answer(call: Call, info: AuthInfo | undefined): void {
+  answer(call: LeaseListCall, info: AuthInfo | undefined): void {
     const { auth } = this.#context.member;
-    if (!auth.enabled || auth.checkAdmin(info) === undefined) this.#ask(call, info);
+    if (!auth.enabled || auth.checkAdmin(info) === undefined) this.#enqueue(call, info);
     else this.#turns.run(this.#check(call, info));
   }
 
@@ -42,7 +42,7 @@ export class LeaseLists {
    * A lease may be listed only if the caller may read its keys. A single forbidden key hides the
    * whole list.
    */
-  *#check(call: Call, info: AuthInfo | undefined): Work {
+  *#check(call: LeaseListCall, info: AuthInfo | undefined): CooperativeTask {
     const { auth, lessor } = this.#context.member;
     let left = checksPerPart;
     for (const id of lessor.ids()) {
@@ -56,10 +56,10 @@ export class LeaseLists {
       yield;
       if (call.cancelled) return;
     }
-    this.#ask(call, info);
+    this.#enqueue(call, info);
   }
 
-  #ask(call: Call, info: AuthInfo | undefined): void {
+  #enqueue(call: LeaseListCall, info: AuthInfo | undefined): void {
     this.#waiting.push({ call, info });
     if (!this.#busy) this.#begin();
   }
@@ -74,18 +74,18 @@ export class LeaseLists {
     const answerAll = (parts: readonly Uint8Array[]): void => {
       for (const { call, info } of asked) {
         // Roles may have changed while the list was created.
-        const refused = this.#context.staleAuth(info);
+        const refused = this.#context.recheckAuth(info);
         if (refused === undefined) call.replyEncoded(parts);
         else call.fail(refused);
       }
       this.#busy = false;
       this.#begin();
     };
-    member.lessor.list((leases) => this.#turns.run(encode(header, leases, answerAll)));
+    member.lessor.list((leases) => this.#turns.run(encodeLeaseList(header, leases, answerAll)));
   }
 }
 
-function* encode(header: Uint8Array, leases: readonly Lease[], done: (parts: readonly Uint8Array[]) => void): Work {
+function* encodeLeaseList(header: Uint8Array, leases: readonly Lease[], done: (parts: readonly Uint8Array[]) => void): CooperativeTask {
   const parts = [header];
   for (let from = 0; from < leases.length; from += leasesPerPart) {
     const to = Math.min(from + leasesPerPart, leases.length);

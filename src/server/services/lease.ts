@@ -6,9 +6,9 @@ import type { UnaryCall } from '../../wire/call.ts';
 import { leaseGrantCostBytes } from '../apply/quota.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { acceptOrFail, type ServiceContext } from './context.ts';
-import type { StreamRequest, StreamScope } from './stream-scope.ts';
-import { LeaseLists } from './lease-list.ts';
+import { failCallOnError, type ServiceContext } from './context.ts';
+import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
+import { LeaseListResponder } from './lease-list.ts';
 import type { QuotaGuard } from './quota-guard.ts';
 
 /**
@@ -18,11 +18,11 @@ import type { QuotaGuard } from './quota-guard.ts';
 const keepAliveQueueMax = 1024;
 const signBit = 1n << 63n;
 
-export function registerLease(context: ServiceContext, quota: QuotaGuard): void {
+export function registerLeaseService(context: ServiceContext, quota: QuotaGuard): void {
   const { member } = context;
   context.unary(Lease.leaseGrant, (call, info) => grant(context, call, info), {
     check: (call) =>
-      acceptOrFail(call, member.lessor.count >= context.limits.leasesMax ? errors.requestTooManyRequests : undefined) &&
+      failCallOnError(call, member.lessor.count >= context.limits.leasesMax ? errors.requestTooManyRequests : undefined) &&
       quota.admits(call, leaseGrantCostBytes),
   });
   context.unary(Lease.leaseRevoke, (call, info) => context.propose(call, info, { leaseRevoke: call.request }));
@@ -34,23 +34,23 @@ export function registerLease(context: ServiceContext, quota: QuotaGuard): void 
     member.leaseTimeToLive(ID, keys, (error, lease) => {
       if (error !== undefined) return call.fail(error);
       // Keys may have been attached while the leader was asked.
-      const denied = keys ? (context.staleAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
+      const denied = keys ? (context.recheckAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
       if (denied !== undefined) call.fail(denied);
       else if (lease !== undefined)
         call.reply({ header: context.currentHeader(), ID, TTL: lease.ttl, grantedTTL: lease.grantedTtl, keys: [...lease.keys] });
     });
   });
-  const lists = new LeaseLists(context);
+  const lists = new LeaseListResponder(context);
   context.unary(Lease.leaseLeases, (call, info) => lists.answer(call, info));
 }
 
 function grant(context: ServiceContext, call: UnaryCall<LeaseGrantRequest, LeaseGrantResponse>, info: AuthInfo | undefined): void {
   const { request } = call;
-  context.propose(call, info, { leaseGrant: { TTL: request.TTL, ID: request.ID === 0n ? freeLeaseId(context.member) : request.ID } });
+  context.propose(call, info, { leaseGrant: { TTL: request.TTL, ID: request.ID === 0n ? pickUnusedLeaseId(context.member) : request.ID } });
 }
 
 /** Chooses a positive id that no lease has. */
-export function freeLeaseId(member: MemberFacade): bigint {
+export function pickUnusedLeaseId(member: MemberFacade): bigint {
   for (;;) {
     const id = member.nextId() & (signBit - 1n);
     if (id !== 0n && !member.lessor.has(id)) return id;
@@ -60,32 +60,32 @@ export function freeLeaseId(member: MemberFacade): bigint {
 /** A keepalive stream. Its requests are handled one after the other, in order. */
 class KeepAliveSession {
   readonly #context: ServiceContext;
-  readonly #scope: StreamScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
-  readonly #queue: StreamRequest<LeaseKeepAliveRequest>[] = [];
+  readonly #scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
+  readonly #queue: GuardedStreamRequest<LeaseKeepAliveRequest>[] = [];
   #busy = false;
   #full = false;
   #halfClosed = false;
 
-  constructor(context: ServiceContext, scope: StreamScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>) {
+  constructor(context: ServiceContext, scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>) {
     this.#context = context;
     this.#scope = scope;
     const { call } = scope;
     scope.onRequest = (request) => {
       this.#queue.push(request);
       if (this.#queue.length > keepAliveQueueMax) call.pause();
-      this.#work();
+      this.#processQueue();
     };
     call.onHalfClose = () => {
       this.#halfClosed = true;
-      this.#work();
+      this.#processQueue();
     };
     call.onDrain = () => {
       this.#full = false;
-      this.#work();
+      this.#processQueue();
     };
   }
 
-  #work(): void {
+  #processQueue(): void {
     const { member } = this.#context;
     const { call } = this.#scope;
     while (!this.#busy && !this.#full && !this.#scope.over) {
@@ -108,7 +108,7 @@ class KeepAliveSession {
         span?.end();
         if (error !== undefined && error !== errors.leaseNotFound) this.#scope.fail(error);
         else if (!this.#scope.over) this.#full = !call.send({ header, ID: id, TTL: error === undefined ? ttl : 0 });
-        if (!inTurn) this.#work();
+        if (!inTurn) this.#processQueue();
       });
       inTurn = false;
     }

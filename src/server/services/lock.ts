@@ -8,14 +8,14 @@
 import { Lock } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { emptyBytes } from '../../base/bytes.ts';
-import { waitForOlder } from '../../client/turns.ts';
-import type { ConcurrencyCalls } from './concurrency-calls.ts';
+import { waitForEarlierWaiters } from '../../client/turns.ts';
+import type { LockElectionContext } from './concurrency-calls.ts';
 
-export function registerLock(calls: ConcurrencyCalls): void {
+export function registerLockService(calls: LockElectionContext): void {
   calls.unary(Lock.lock, (client, request, gone) =>
-    calls.inLine(client, { ...request, value: emptyBytes }, gone, async ({ prefix, key, revision, owner, response }) => {
+    calls.enqueueAndWait(client, { ...request, value: emptyBytes }, gone, async ({ prefix, key, revision, owner, response }) => {
       if (owner?.createRevision === revision) return { header: response.header, key };
-      await waitForOlder(client, prefix, revision, gone);
+      await waitForEarlierWaiters(client, prefix, revision, gone);
       const { kvs, header } = await client.get(key);
       if (kvs[0]?.createRevision !== revision) throw new RpcError(errors.sessionExpired);
       return { header, key };

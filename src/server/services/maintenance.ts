@@ -2,7 +2,7 @@
  * The Maintenance service: status, alarms, defragmentation, hashes, snapshots, leader transfer and
  * downgrades.
  */
-import { isMinorBefore, minorText, serverVersion } from '../../base/version.ts';
+import { isPreviousMinorVersion, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import { enumName } from '../../api/enum-name.ts';
 import {
   AlarmType,
@@ -19,19 +19,19 @@ import { Code, errors, type Status } from '../../api/status.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import type { AlarmMember } from '../alarm/alarm-store.ts';
 import { defaultQuotaBytes } from '../apply/quota.ts';
-import { loggedDefragment } from '../../store/logged-defragment.ts';
-import { checkAlarm } from '../txn/checks.ts';
-import { acceptOrFail, type ServiceContext } from './context.ts';
-import { sendSnapshot } from './snapshot-stream.ts';
-import type { StreamRequest } from './stream-scope.ts';
-import { revisionStatus } from '../txn/revision-status.ts';
+import { defragmentWithLogging } from '../../store/logged-defragment.ts';
+import { checkAlarmRequest } from '../txn/checks.ts';
+import { failCallOnError, type ServiceContext } from './context.ts';
+import { streamSnapshotToClient } from './snapshot-stream.ts';
+import type { GuardedStreamRequest } from './stream-scope.ts';
+import { revisionErrorStatus } from '../txn/revision-status.ts';
 
-export function registerMaintenance(context: ServiceContext): void {
+export function registerMaintenanceService(context: ServiceContext): void {
   const { member } = context;
   context.unary(Maintenance.alarm, (call, info) => context.propose(call, info, { alarm: call.request }), {
-    check: (call) => acceptOrFail(call, checkAlarm(call.request)),
+    check: (call) => failCallOnError(call, checkAlarmRequest(call.request)),
   });
-  context.unary(Maintenance.status, (call) => call.reply(statusOf(context)), { learner: () => true });
+  context.unary(Maintenance.status, (call) => call.reply(buildStatusResponse(context)), { learner: () => true });
   context.unary(Maintenance.defragment, (call) => defragment(context, call));
   context.unary(Maintenance.hash, (call) => {
     member.kv.hash((hash) => call.reply({ header: context.currentHeader(), hash }));
@@ -39,7 +39,7 @@ export function registerMaintenance(context: ServiceContext): void {
   context.unary(Maintenance.hashKV, (call) => {
     const { revision } = call.request;
     member.kv.hashByRev(revision, (error, result) => {
-      if (error !== undefined || result === undefined) return call.fail(error === undefined ? errors.compacted : revisionStatus(error));
+      if (error !== undefined || result === undefined) return call.fail(error === undefined ? errors.compacted : revisionErrorStatus(error));
       call.reply({
         header: context.currentHeader(),
         hash: result.hash,
@@ -59,12 +59,12 @@ export function registerMaintenance(context: ServiceContext): void {
   context.stream(
     Maintenance.snapshot,
     (scope) => {
-      let asked: StreamRequest<SnapshotRequest> | undefined;
+      let asked: GuardedStreamRequest<SnapshotRequest> | undefined;
       scope.onRequest = (request) => (asked = request);
       scope.call.onHalfClose = () => {
         if (scope.over || asked?.open() === undefined) return;
         const version = member.cluster.version ?? '';
-        void sendSnapshot(context, scope, {
+        void streamSnapshotToClient(context, scope, {
           open: () => context.snapshots.open(),
           message: (blob, remainingBytes) => ({ header: undefined, remainingBytes, blob, version }),
         });
@@ -75,15 +75,15 @@ export function registerMaintenance(context: ServiceContext): void {
 }
 
 /** This member's own status, without asking others. */
-function statusOf(context: ServiceContext): StatusResponse {
+function buildStatusResponse(context: ServiceContext): StatusResponse {
   const { member } = context;
   const { quotaBackendBytes } = member.config;
   const { downgrade } = member.cluster;
-  const problems = member.alarms.list(0).map(alarmText);
+  const problems = member.alarms.list(0).map(formatAlarm);
   if (member.leader === 0n) problems.unshift(errors.noLeader.message);
   return {
     header: context.currentHeader(),
-    version: serverVersion,
+    version: etcdServerVersion,
     dbSize: member.backend.sizeBytes,
     dbSizeInUse: member.backend.sizeInUseBytes,
     dbSizeQuota: quotaBackendBytes === 0 ? defaultQuotaBytes : quotaBackendBytes,
@@ -103,7 +103,7 @@ function defragment(context: ServiceContext, call: UnaryCall<DefragmentRequest, 
   const stops = config.featureGates.get('StopGRPCServiceOnDefrag') === true;
   if (stops) context.health.set(false);
   log.info('starting defragment');
-  const done = loggedDefragment(backend, { log, clock, path: `${config.dataDir}/member/snap/db` }).finally(() => {
+  const done = defragmentWithLogging(backend, { log, clock, path: `${config.dataDir}/member/snap/db` }).finally(() => {
     if (stops) context.health.set(true);
   });
   done.then(
@@ -120,7 +120,7 @@ function defragment(context: ServiceContext, call: UnaryCall<DefragmentRequest, 
 }
 
 /** Formats an alarm as in etcd's Status. */
-function alarmText(a: AlarmMember): string {
+function formatAlarm(a: AlarmMember): string {
   const kind = enumName(AlarmType, a.alarm);
   return a.memberId === 0n ? `alarm:${kind}` : `memberID:${a.memberId} alarm:${kind}`;
 }
@@ -133,7 +133,7 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
     if (error !== undefined) return call.fail(error);
     const current = member.cluster.version;
     if (current === undefined) return call.fail(errors.clusterVersionUnavailable);
-    const shown = minorText(current);
+    const shown = majorMinorVersion(current);
     const reply = (failed: Status | undefined): void => {
       if (failed === undefined) call.reply({ header: context.currentHeader(), version: shown });
       else call.fail(failed);
@@ -150,7 +150,7 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
       return reply(undefined);
     }
     const target = parseClusterVersion(version);
-    const refused = downgradeRefusal(current, target, member.cluster.downgrade.enabled);
+    const refused = checkDowngrade(current, target, member.cluster.downgrade.enabled);
     if (refused !== undefined || target === undefined) {
       const why = refused ?? errors.wrongDowngradeVersionFormat;
       if (action === DowngradeRequest_DowngradeAction.ENABLE) log.warn('reject downgrade request', { error: why.message });
@@ -161,9 +161,9 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
   });
 }
 
-function downgradeRefusal(current: string, target: ReturnType<typeof parseClusterVersion>, underWay: boolean): Status | undefined {
+function checkDowngrade(current: string, target: ReturnType<typeof parseClusterVersion>, underWay: boolean): Status | undefined {
   if (target === undefined) return errors.wrongDowngradeVersionFormat;
-  if (!isMinorBefore(`${target.major}.${target.minor}`, current)) return errors.invalidDowngradeTargetVersion;
+  if (!isPreviousMinorVersion(`${target.major}.${target.minor}`, current)) return errors.invalidDowngradeTargetVersion;
   return underWay ? errors.downgradeInProcess : undefined;
 }
 

@@ -5,44 +5,44 @@
 import { fileDescriptors } from '../../api/gen/descriptors.ts';
 import { ServerReflection, type ServerReflectionRequest, type ServerReflectionResponse } from '../../api/gen/grpc-reflection.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
-import { Reader, type Init } from '../../api/proto-io.ts';
+import { ProtoReader, type MessageInit } from '../../api/proto-io.ts';
 import { Code } from '../../api/status.ts';
-import type { HandlerTable, StreamCall } from '../../wire/call.ts';
+import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
 
 type ReflectionCall = StreamCall<ServerReflectionRequest, ServerReflectionResponse>;
-type Answer = Init<ServerReflectionResponse>;
+type ReflectionResult = MessageInit<ServerReflectionResponse>;
 
 const v1 = ServerReflection.serverReflectionInfo;
 const v1alpha: typeof v1 = { ...v1, path: v1.path.replace('.v1.', '.v1alpha.'), service: v1.service.replace('.v1.', '.v1alpha.') };
 
-export function registerReflection(table: HandlerTable): void {
-  let schema: Schema | undefined;
+export function registerReflectionService(table: GrpcHandlerTable): void {
+  let schema: DescriptorIndex | undefined;
   const open = (call: ReflectionCall): void => {
-    schema ??= new Schema(table);
+    schema ??= new DescriptorIndex(table);
     serve(call, schema);
   };
   table.addStream(v1, open);
   table.addStream(v1alpha, open);
 }
 
-function serve(call: ReflectionCall, schema: Schema): void {
+function serve(call: ReflectionCall, schema: DescriptorIndex): void {
   /** Each file is sent only once per stream. */
   const sent = new Set<string>();
   call.onDrain = () => call.resume();
   call.onHalfClose = () => call.end();
   call.onMessage = (request) => {
-    const answer = answerTo(request, schema, sent);
+    const answer = handleReflectionRequest(request, schema, sent);
     if (answer === undefined) {
       call.fail({ code: Code.InvalidArgument, message: 'invalid MessageRequest: <nil>' });
       return;
     }
-    const full: ServerReflectionResponse = { ...emptyAnswer, validHost: request.host, originalRequest: request, ...(answer as object) };
+    const full: ServerReflectionResponse = { ...emptyResult, validHost: request.host, originalRequest: request, ...(answer as object) };
     // Stop reading requests while the client does not read the answers.
     if (!call.send(full)) call.pause();
   };
 }
 
-const emptyAnswer: ServerReflectionResponse = {
+const emptyResult: ServerReflectionResponse = {
   validHost: '',
   originalRequest: undefined,
   fileDescriptorResponse: undefined,
@@ -50,11 +50,11 @@ const emptyAnswer: ServerReflectionResponse = {
   listServicesResponse: undefined,
   errorResponse: undefined,
 };
-const notFound: Answer = { errorResponse: { errorCode: Code.NotFound, errorMessage: 'proto: not found' } };
+const notFound: ReflectionResult = { errorResponse: { errorCode: Code.NotFound, errorMessage: 'proto: not found' } };
 
-function answerTo(r: ServerReflectionRequest, schema: Schema, sent: Set<string>): Answer | undefined {
-  if (r.fileByFilename !== undefined) return filesFrom(r.fileByFilename, schema, sent);
-  if (r.fileContainingSymbol !== undefined) return filesFrom(schema.fileOf(r.fileContainingSymbol), schema, sent);
+function handleReflectionRequest(r: ServerReflectionRequest, schema: DescriptorIndex, sent: Set<string>): ReflectionResult | undefined {
+  if (r.fileByFilename !== undefined) return fileWithImports(r.fileByFilename, schema, sent);
+  if (r.fileContainingSymbol !== undefined) return fileWithImports(schema.fileOf(r.fileContainingSymbol), schema, sent);
   // The schema has no extensions.
   if (r.fileContainingExtension !== undefined) return notFound;
   if (r.allExtensionNumbersOfType !== undefined)
@@ -66,7 +66,7 @@ function answerTo(r: ServerReflectionRequest, schema: Schema, sent: Set<string>)
 }
 
 /** The file and all its imports, except for those that were already sent. */
-function filesFrom(name: string | undefined, schema: Schema, sent: Set<string>): Answer {
+function fileWithImports(name: string | undefined, schema: DescriptorIndex, sent: Set<string>): ReflectionResult {
   if (name === undefined || !schema.has(name)) return notFound;
   const out: Uint8Array[] = [];
   const queue = [name];
@@ -75,33 +75,33 @@ function filesFrom(name: string | undefined, schema: Schema, sent: Set<string>):
     if (out.length > 0 && sent.has(at)) continue;
     sent.add(at);
     out.push(schema.bytesOf(at));
-    queue.push(...schema.importsOf(at));
+    queue.push(...schema.fileImports(at));
   }
   return { fileDescriptorResponse: { fileDescriptorProto: out } };
 }
 
 /** The definitions in the descriptors, parsed once. */
-class Schema {
+class DescriptorIndex {
   readonly services: readonly string[];
   readonly #files = new Map<string, { readonly bytes: Uint8Array; readonly imports: readonly string[] }>();
   /** From the full name of a message, field, enum, value, service or method to its file. */
   readonly #symbols = new Map<string, string>();
   readonly #messages = new Set<string>();
 
-  constructor(table: HandlerTable) {
+  constructor(table: GrpcHandlerTable) {
     const methods: MethodDef[] = [...table.unary.values(), ...table.streams.values()].map((e) => e.method);
     this.services = [...new Set(methods.map((m) => m.service))].sort();
     for (const [name, text] of Object.entries(fileDescriptors)) {
       const bytes = Buffer.from(text, 'base64');
-      const file = fieldsOf(bytes);
-      const scope = textOf(file, 2);
+      const file = parseFields(bytes);
+      const scope = readStringField(file, 2);
       this.#files.set(name, { bytes, imports: (file.get(3) ?? []).map((b) => Buffer.from(b).toString()) });
       for (const message of file.get(4) ?? []) this.#message(message, scope, name);
       for (const type of file.get(5) ?? []) this.#enum(type, scope, name);
       for (const service of file.get(6) ?? []) {
-        const fields = fieldsOf(service);
-        const full = this.#symbol(scope, textOf(fields, 1), name);
-        for (const method of fields.get(2) ?? []) this.#symbol(full, textOf(fieldsOf(method), 1), name);
+        const fields = parseFields(service);
+        const full = this.#symbol(scope, readStringField(fields, 1), name);
+        for (const method of fields.get(2) ?? []) this.#symbol(full, readStringField(parseFields(method), 1), name);
       }
     }
   }
@@ -114,7 +114,7 @@ class Schema {
     return this.#files.get(file)?.bytes ?? new Uint8Array(0);
   }
 
-  importsOf(file: string): readonly string[] {
+  fileImports(file: string): readonly string[] {
     return this.#files.get(file)?.imports ?? [];
   }
 
@@ -134,10 +134,10 @@ class Schema {
 
   /** DescriptorProto: name 1, field 2, nested_type 3, enum_type 4, oneof_decl 8. */
   #message(bytes: Uint8Array, scope: string, file: string): void {
-    const fields = fieldsOf(bytes);
-    const full = this.#symbol(scope, textOf(fields, 1), file);
+    const fields = parseFields(bytes);
+    const full = this.#symbol(scope, readStringField(fields, 1), file);
     this.#messages.add(full);
-    for (const part of [...(fields.get(2) ?? []), ...(fields.get(8) ?? [])]) this.#symbol(full, textOf(fieldsOf(part), 1), file);
+    for (const part of [...(fields.get(2) ?? []), ...(fields.get(8) ?? [])]) this.#symbol(full, readStringField(parseFields(part), 1), file);
     for (const nested of fields.get(3) ?? []) this.#message(nested, full, file);
     for (const type of fields.get(4) ?? []) this.#enum(type, full, file);
   }
@@ -146,16 +146,16 @@ class Schema {
    * EnumDescriptorProto: name 1, value 2. Values belong to the scope around their enum, as in C.
    */
   #enum(bytes: Uint8Array, scope: string, file: string): void {
-    const fields = fieldsOf(bytes);
-    this.#symbol(scope, textOf(fields, 1), file);
-    for (const value of fields.get(2) ?? []) this.#symbol(scope, textOf(fieldsOf(value), 1), file);
+    const fields = parseFields(bytes);
+    this.#symbol(scope, readStringField(fields, 1), file);
+    for (const value of fields.get(2) ?? []) this.#symbol(scope, readStringField(parseFields(value), 1), file);
   }
 }
 
 /** The length-delimited fields of a message, by number. */
-function fieldsOf(bytes: Uint8Array): Map<number, Uint8Array[]> {
+function parseFields(bytes: Uint8Array): Map<number, Uint8Array[]> {
   const out = new Map<number, Uint8Array[]>();
-  const r = new Reader(bytes);
+  const r = new ProtoReader(bytes);
   while (r.pos < bytes.length) {
     const tag = r.varint32();
     if ((tag & 7) !== 2) {
@@ -169,6 +169,6 @@ function fieldsOf(bytes: Uint8Array): Map<number, Uint8Array[]> {
   return out;
 }
 
-function textOf(fields: ReadonlyMap<number, readonly Uint8Array[]>, field: number): string {
+function readStringField(fields: ReadonlyMap<number, readonly Uint8Array[]>, field: number): string {
   return Buffer.from(fields.get(field)?.[0] ?? []).toString();
 }

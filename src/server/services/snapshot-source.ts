@@ -1,14 +1,14 @@
 /** Provides the bytes for the Snapshot RPC: a bbolt file with the store's content at one moment. */
-export interface SnapshotSource {
+export interface DbSnapshotSource {
   /**
    * Takes a snapshot of the present content. The reader must be closed, since it keeps old segments
    * on disk.
    * @param after  leaves out all rows up to this revision
    */
-  open(after?: number): SnapshotReader;
+  open(after?: number): DbSnapshotReader;
 }
 
-export interface SnapshotReader {
+export interface DbSnapshotReader {
   /**
    * Length of the file, a multiple of the page size; Snapshot messages count down from it. Reads
    * the whole store to compute it.

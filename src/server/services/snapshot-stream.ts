@@ -10,24 +10,24 @@ import { humanBytes } from '../../base/human-bytes.ts';
 import { StoreClosedError } from '../../store/backend.ts';
 import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
 import type { ServiceContext } from './context.ts';
-import type { SnapshotReader } from './snapshot-source.ts';
-import type { StreamScope } from './stream-scope.ts';
+import type { DbSnapshotReader } from './snapshot-source.ts';
+import type { StreamCallScope } from './stream-scope.ts';
 
 /** Bytes of the file per message. */
 const chunkBytes = 32 * 1024;
 
-export interface SnapshotSending<Res> {
-  readonly open: () => SnapshotReader;
+export interface SnapshotStreamOptions<Res> {
+  readonly open: () => DbSnapshotReader;
   /** The message for a piece of the file, with the number of bytes that follow. */
   readonly message: (blob: Uint8Array, remainingBytes: number) => Res;
   /** Sends other messages, after the snapshot was opened and before its file. */
   readonly before?: (send: (message: Res) => Promise<void>) => Promise<void>;
 }
 
-export async function sendSnapshot<Req, Res>(
+export async function streamSnapshotToClient<Req, Res>(
   { member }: Pick<ServiceContext, 'member'>,
-  scope: StreamScope<Req, Res>,
-  { open, message, before }: SnapshotSending<Res>,
+  scope: StreamCallScope<Req, Res>,
+  { open, message, before }: SnapshotStreamOptions<Res>,
 ): Promise<void> {
   const { call } = scope;
   const { log } = member;
@@ -36,7 +36,7 @@ export async function sendSnapshot<Req, Res>(
   // Called when the client can receive more, or when the stream has ended.
   let wake: (() => void) | undefined;
   call.onDrain = () => wake?.();
-  scope.onOver(() => wake?.());
+  scope.onStreamEnd(() => wake?.());
   const deliver = async (m: Res): Promise<void> => {
     if (!call.send(m))
       await new Promise<void>((resolve) => {
@@ -46,7 +46,7 @@ export async function sendSnapshot<Req, Res>(
   };
   try {
     const reader = open();
-    scope.onOver(() => reader.close());
+    scope.onStreamEnd(() => reader.close());
     await before?.(deliver);
     const total = await reader.totalBytes();
     if (scope.over) return;

@@ -6,16 +6,16 @@ import type { MethodDef } from '../../api/gen/methods.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { StreamCall } from '../../wire/call.ts';
-import type { Caller, ServiceContext } from './context.ts';
+import type { RpcCaller, ServiceContext } from './context.ts';
 
 /** A message of a stream. Its content can only be read after the permission check. */
-export class StreamRequest<Req> {
-  readonly #scope: Pick<StreamScope<Req, unknown>, 'authorize'>;
+export class GuardedStreamRequest<Req> {
+  readonly #scope: Pick<StreamCallScope<Req, unknown>, 'authorize'>;
   readonly #message: Req;
   /** The caller, after `open`. */
   info: AuthInfo | undefined;
 
-  constructor(scope: Pick<StreamScope<Req, unknown>, 'authorize'>, message: Req) {
+  constructor(scope: Pick<StreamCallScope<Req, unknown>, 'authorize'>, message: Req) {
     this.#scope = scope;
     this.#message = message;
   }
@@ -42,24 +42,24 @@ export class StreamRequest<Req> {
  * An open stream with everything that must be released at its end, whoever ends it: client,
  * handler, loss of the leader, or the member's stop.
  */
-export class StreamScope<Req, Res> {
+export class StreamCallScope<Req, Res> {
   /** The call without `onMessage`; messages arrive through `onRequest`. */
   readonly call: Omit<StreamCall<Req, Res>, 'onMessage'>;
   readonly #context: ServiceContext;
   readonly #method: MethodDef<Req, Res>;
-  readonly #undo: (() => void)[] = [];
-  onRequest: ((request: StreamRequest<Req>) => void) | undefined;
-  #over = false;
+  readonly #cleanups: (() => void)[] = [];
+  onRequest: ((request: GuardedStreamRequest<Req>) => void) | undefined;
+  #isClosed = false;
 
   constructor(context: ServiceContext, method: MethodDef<Req, Res>, call: StreamCall<Req, Res>) {
     this.call = call;
     this.#context = context;
     this.#method = method;
     const { member } = context;
-    call.onMessage = (message) => this.onRequest?.(new StreamRequest(this, message));
+    call.onMessage = (message) => this.onRequest?.(new GuardedStreamRequest(this, message));
     call.onCancel = () => this.#close();
-    this.onOver(member.onStop(() => this.fail(errors.stopped)));
-    if (call.metadata.get('hasleader')?.[0] === 'true') this.onOver(member.onLeaderLost(() => this.fail(errors.noLeader)));
+    this.onStreamEnd(member.onStop(() => this.fail(errors.stopped)));
+    if (call.metadata.get('hasleader')?.[0] === 'true') this.onStreamEnd(member.onLeaderLost(() => this.fail(errors.noLeader)));
   }
 
   /** Like ServiceContext.authorize, for one message of this stream. */
@@ -73,7 +73,7 @@ export class StreamScope<Req, Res> {
       if (refused === undefined) this.fail(status);
       else refused(status);
     };
-    const caller: Caller = { metadata, peer, fail };
+    const caller: RpcCaller = { metadata, peer, fail };
     const info = this.#context.authorize(caller, this.#method, message);
     this.call.user = caller.user;
     audit?.asked(this.#method as unknown as MethodDef, peer, caller.user, message, why, metadata);
@@ -81,32 +81,32 @@ export class StreamScope<Req, Res> {
   }
 
   get over(): boolean {
-    return this.#over;
+    return this.#isClosed;
   }
 
   /** Calls `fn` once when the stream ends, or at once if it has already ended. */
-  onOver(fn: () => void): void {
-    if (this.#over) fn();
-    else this.#undo.push(fn);
+  onStreamEnd(fn: () => void): void {
+    if (this.#isClosed) fn();
+    else this.#cleanups.push(fn);
   }
 
   /** Ends the stream with OK. */
   end(): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#close();
     this.call.end();
   }
 
   fail(status: Status): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#close();
     this.call.fail(status);
   }
 
   #close(): void {
-    if (this.#over) return;
-    this.#over = true;
-    for (const fn of this.#undo) fn();
-    this.#undo.length = 0;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const fn of this.#cleanups) fn();
+    this.#cleanups.length = 0;
   }
 }

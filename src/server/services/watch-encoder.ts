@@ -9,7 +9,7 @@
  */
 import { WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
-import type { Work } from '../../base/turns.ts';
+import type { CooperativeTask } from '../../base/turns.ts';
 import type { WatchEvent } from '../mvcc/types.ts';
 
 const noBytes = new Uint8Array(0);
@@ -18,7 +18,7 @@ const fragmentField = Uint8Array.of(0x38, 1);
 /** A watch id on the wire: any 64 bits, as clients may choose it. Ids beyond 2^53 are bigint. */
 export type WireWatchId = number | bigint;
 
-export function idField(id: WireWatchId): Uint8Array {
+export function encodeWatchIdField(id: WireWatchId): Uint8Array {
   if (id === 0) return noBytes;
   if (typeof id === 'bigint') {
     const big = Buffer.allocUnsafe(11);
@@ -32,12 +32,12 @@ export function idField(id: WireWatchId): Uint8Array {
 }
 
 /** Encodes the messages for created and cancelled watches, and for progress. */
-export function controlMessage(
+export function encodeWatchControlMessage(
   header: Uint8Array,
   id: WireWatchId,
   what: Partial<Pick<WatchResponse, 'created' | 'canceled' | 'compactRevision' | 'cancelReason'>>,
 ): readonly Uint8Array[] {
-  return [header, idField(id), WatchResponse.encode(what)];
+  return [header, encodeWatchIdField(id), WatchResponse.encode(what)];
 }
 
 function eventSize(event: WatchEvent): number {
@@ -78,12 +78,12 @@ function encodeEvent(event: WatchEvent): Uint8Array {
  * Encodes events once for all watchers: their messages wait in memory until the clients read them,
  * so separate copies for thousands of watchers could fill it.
  */
-export class EventEncoder {
+export class WatchEventEncoder {
   /** Number of small events that are remembered, for changes that come alone. A power of two. */
   static readonly slots = 64;
-  readonly #kv: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(EventEncoder.slots);
-  readonly #prev: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(EventEncoder.slots);
-  readonly #bytes: Uint8Array[] = new Array<Uint8Array>(EventEncoder.slots);
+  readonly #kv: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
+  readonly #prev: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
+  readonly #bytes: Uint8Array[] = new Array<Uint8Array>(WatchEventEncoder.slots);
   #next = 0;
   /** Larger events have no slot: they are kept only as long as somebody refers to the event. */
   static readonly rememberBytesMax = 16384;
@@ -99,7 +99,7 @@ export class EventEncoder {
     if (known !== undefined) return known;
     const encoded = events.map((e) => this.#encodeOther(e));
     const bytes = encoded.reduce((sum, e) => sum + e.length, 0);
-    const parts = bytes > EventEncoder.joinedBytesMax ? encoded : [Buffer.concat(encoded)];
+    const parts = bytes > WatchEventEncoder.joinedBytesMax ? encoded : [Buffer.concat(encoded)];
     this.#lists.set(events, parts);
     return parts;
   }
@@ -113,16 +113,16 @@ export class EventEncoder {
   }
 
   encode(event: WatchEvent): Uint8Array {
-    if (event.kv.length + (event.prevKv?.length ?? 0) > EventEncoder.rememberBytesMax) return this.#encodeOther(event);
+    if (event.kv.length + (event.prevKv?.length ?? 0) > WatchEventEncoder.rememberBytesMax) return this.#encodeOther(event);
     // Search the newest first: the next watcher nearly always needs the same event.
-    for (let i = 1; i <= EventEncoder.slots; i++) {
-      const slot = (this.#next - i) & (EventEncoder.slots - 1);
+    for (let i = 1; i <= WatchEventEncoder.slots; i++) {
+      const slot = (this.#next - i) & (WatchEventEncoder.slots - 1);
       const kv = this.#kv[slot];
       if (kv === undefined) break;
       if (kv === event.kv && this.#prev[slot] === event.prevKv) return this.#bytes[slot] as Uint8Array;
     }
     const bytes = encodeEvent(event);
-    const slot = this.#next & (EventEncoder.slots - 1);
+    const slot = this.#next & (WatchEventEncoder.slots - 1);
     this.#kv[slot] = event.kv;
     this.#prev[slot] = event.prevKv;
     this.#bytes[slot] = bytes;
@@ -138,12 +138,12 @@ export class EventEncoder {
    * single event gets a message of its own.
    */
   messages(header: Uint8Array, id: WireWatchId, events: readonly WatchEvent[], fragmentBytes: number): (readonly Uint8Array[])[] {
-    const idBytes = idField(id);
+    const idBytes = encodeWatchIdField(id);
     if (events.length === 1) return [[header, idBytes, this.encode(events[0] as WatchEvent)]];
     if (fragmentBytes === 0) return [[header, idBytes, ...this.#encodeAll(events)]];
     const encoded = events.map((e) => this.#encodeOther(e));
     const out: (readonly Uint8Array[])[] = [];
-    for (const [from, to] of messageCuts(encoded, header.length + idBytes.length, fragmentBytes)) {
+    for (const [from, to] of fragmentBoundaries(encoded, header.length + idBytes.length, fragmentBytes)) {
       const parts = messageHead(header, idBytes, to < encoded.length);
       for (let i = from; i < to; i++) parts.push(encoded[i] as Uint8Array);
       out.push(parts);
@@ -153,23 +153,23 @@ export class EventEncoder {
 }
 
 /** Deliveries with at least this many events are encoded in steps; they take about 0.5 ms. */
-export const longDelivery = 1024;
+export const largeDeliveryEventsMin = 1024;
 /** Events per step, and the limit for their bytes. */
 const eventsPerStep = 256;
 const bytesPerStep = 256 * 1024;
 
 /**
- * Like `EventEncoder.messages`, for very many events: works in steps, and joins many events into
+ * Like `WatchEventEncoder.messages`, for very many events: works in steps, and joins many events into
  * each buffer.
  */
-export function* longMessages(
+export function* encodeLargeDelivery(
   header: Uint8Array,
   id: WireWatchId,
   events: readonly WatchEvent[],
   fragmentBytes: number,
   done: (messages: readonly (readonly Uint8Array[])[]) => void,
-): Work {
-  const idBytes = idField(id);
+): CooperativeTask {
+  const idBytes = encodeWatchIdField(id);
   const encoded: Uint8Array[] = [];
   let bytes = 0;
   for (const event of events) {
@@ -181,7 +181,7 @@ export function* longMessages(
     yield;
   }
   const messages: (readonly Uint8Array[])[] = [];
-  for (const [from, to] of messageCuts(encoded, header.length + idBytes.length, fragmentBytes)) {
+  for (const [from, to] of fragmentBoundaries(encoded, header.length + idBytes.length, fragmentBytes)) {
     const parts = messageHead(header, idBytes, to < encoded.length);
     for (let i = from; i < to; i += eventsPerStep) {
       const some = encoded.slice(i, Math.min(i + eventsPerStep, to));
@@ -202,7 +202,7 @@ function messageHead(header: Uint8Array, idBytes: Uint8Array, isFragment: boolea
 /**
  * Divides the events among messages: [from, to). `fixed`: bytes of each message besides its events.
  */
-function* messageCuts(encoded: readonly Uint8Array[], fixed: number, fragmentBytes: number): Generator<[number, number]> {
+function* fragmentBoundaries(encoded: readonly Uint8Array[], fixed: number, fragmentBytes: number): Generator<[number, number]> {
   let total = fixed;
   if (fragmentBytes > 0) for (const e of encoded) total += e.length;
   if (total < fragmentBytes || fragmentBytes === 0) return yield [0, encoded.length];

@@ -9,20 +9,20 @@
  */
 import { type WatchCancelRequest, type WatchCreateRequest, WatchRequest, type WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { Watch, type MethodDef } from '../../api/gen/methods.ts';
-import { codec, Reader, type Codec } from '../../api/proto-io.ts';
-import { errors, statusText } from '../../api/status.ts';
+import { createProtoCodec, ProtoReader, type ProtoCodec } from '../../api/proto-io.ts';
+import { errors, formatGrpcStatus } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { compareBytes } from '../../base/bytes.ts';
-import { failpointsOn, failpointThen } from '../../base/failpoint.ts';
-import { Turns, type Work } from '../../base/turns.ts';
+import { areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
 import type { WatchDelivery, WatchEvent } from '../mvcc/types.ts';
 import type { WatchStream } from '../mvcc/watch-stream.ts';
-import { watchRange } from '../../store/key-ranges.ts';
+import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';
-import { GatheredEvents, gatheringStreamsMax, gatherMsOf } from './gathered-events.ts';
-import type { StreamRequest, StreamScope } from './stream-scope.ts';
-import { controlMessage, EventEncoder, longDelivery, longMessages, type WireWatchId } from './watch-encoder.ts';
-import { beginWatch } from '../observe/work-spans.ts';
+import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './gathered-events.ts';
+import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
+import { encodeWatchControlMessage, WatchEventEncoder, largeDeliveryEventsMin, encodeLargeDelivery, type WireWatchId } from './watch-encoder.ts';
+import { beginWatchSpan } from '../observe/work-spans.ts';
 
 /**
  * etcd's id for "no watch": used in the answer to a failed create request, and in progress answers
@@ -36,25 +36,25 @@ const progressJitter = 0.1;
 const filterNoPut = 0;
 const filterNoDelete = 1;
 
-export function registerWatch(context: ServiceContext): void {
-  const shared = { encoder: new EventEncoder(), turns: new Turns(context.member.clock), gathering: 0, compacted: 0 };
+export function registerWatchService(context: ServiceContext): void {
+  const shared = { encoder: new WatchEventEncoder(), turns: new CooperativeScheduler(context.member.clock), gathering: 0, compacted: 0 };
   context.stream(exactWatch, (scope) => {
     new WatchSession(context, scope, shared);
   });
 }
 
 /** What all watch streams of a member share. */
-interface Shared {
-  readonly encoder: EventEncoder;
-  readonly turns: Turns;
-  /** Number of streams with `GatheredEvents`. */
+interface SharedWatchState {
+  readonly encoder: WatchEventEncoder;
+  readonly turns: CooperativeScheduler;
+  /** Number of streams with `WatchEventBatcher`. */
   gathering: number;
   /** Number of watchers that a compaction ended and whose ids are still in use. */
   compacted: number;
 }
 
 /** A watcher's special options. Stored only for watchers that have some. */
-interface Special {
+interface WatcherExtras {
   progressNotify: boolean;
   /** Whether no event was sent since the last tick of the progress timer. */
   idle: boolean;
@@ -65,39 +65,39 @@ interface Special {
 
 class WatchSession {
   readonly #context: ServiceContext;
-  readonly #scope: StreamScope<WatchRequest, WatchResponse>;
-  readonly #shared: Shared;
+  readonly #scope: StreamCallScope<WatchRequest, WatchResponse>;
+  readonly #shared: SharedWatchState;
   readonly #stream: WatchStream;
-  readonly #special = new Map<number, Special>();
+  readonly #watcherExtras = new Map<number, WatcherExtras>();
   /**
    * Ids that the hub cannot use as numbers (negative, or beyond 2^53), with the hub's own id for
    * each.
    */
   #aliases: Map<bigint, number> | undefined;
   #nextAlias = -2;
-  /** This stream's part of `Shared.compacted`. */
+  /** This stream's part of `SharedWatchState.compacted`. */
   #compacted = 0;
   #progressTimer: Timer | undefined;
   /** Undefined if the client wants each event at once. */
-  readonly #gathered: GatheredEvents | undefined;
+  readonly #batcher: WatchEventBatcher | undefined;
   #full = false;
   /** Messages held back by a failpoint. */
   readonly #held: (readonly Uint8Array[])[] = [];
   /** Messages that wait until a long delivery is encoded; undefined when there is none. */
   #behind: (readonly Uint8Array[])[] | undefined;
 
-  constructor(context: ServiceContext, scope: StreamScope<WatchRequest, WatchResponse>, shared: Shared) {
+  constructor(context: ServiceContext, scope: StreamCallScope<WatchRequest, WatchResponse>, shared: SharedWatchState) {
     this.#context = context;
     this.#scope = scope;
     this.#shared = shared;
     this.#stream = context.member.kv.watchers.open((d) => this.#deliver(d));
     const { call } = scope;
-    const gatherMs = gatherMsOf(call.metadata);
-    if (gatherMs > 0 && shared.gathering < gatheringStreamsMax) {
-      const gathered = new GatheredEvents({ clock: context.member.clock, gatherMs, send: (delivery) => this.#writeTimed(delivery) });
-      this.#gathered = gathered;
+    const gatherMs = parseWatchBatchDelayMs(call.metadata);
+    if (gatherMs > 0 && shared.gathering < batchingWatchStreamsMax) {
+      const gathered = new WatchEventBatcher({ clock: context.member.clock, gatherMs, send: (delivery) => this.#writeTimed(delivery) });
+      this.#batcher = gathered;
       shared.gathering++;
-      scope.onOver(() => {
+      scope.onStreamEnd(() => {
         shared.gathering--;
         gathered.flush();
       });
@@ -105,47 +105,47 @@ class WatchSession {
     scope.onRequest = (request) => this.#request(request);
     // No onHalfClose: watchers continue after the client has closed its sending side.
     call.onDrain = () => this.#drained();
-    scope.onOver(() => {
+    scope.onStreamEnd(() => {
       this.#progressTimer?.cancel();
       this.#countCompacted(-this.#compacted);
       this.#stream.close();
     });
   }
 
-  #request(asked: StreamRequest<WatchRequest>): void {
+  #request(asked: GuardedStreamRequest<WatchRequest>): void {
     const { clock } = this.#context.member;
     const start = clock.mono();
-    this.#gathered?.flush();
+    this.#batcher?.flush();
     this.#serve(asked);
     this.#context.watchTimes.control.observe((clock.mono() - start) / 1000);
   }
 
-  #serve(asked: StreamRequest<WatchRequest>): void {
+  #serve(asked: GuardedStreamRequest<WatchRequest>): void {
     if (asked.shape(({ createRequest: r }) => r !== undefined && r.startRevision < 0)) return this.#refuse(errors.compacted.message);
-    const request = asked.open((denied) => this.#refuse(statusText(denied)));
+    const request = asked.open((denied) => this.#refuse(formatGrpcStatus(denied)));
     if (request === undefined) return;
     if (request.createRequest !== undefined) this.#create(request.createRequest);
     else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest);
-    else if (request.progressRequest !== undefined) this.#stream.hub.askProgress(this.#stream, this.#progress);
+    else if (request.progressRequest !== undefined) this.#stream.hub.requestStreamProgress(this.#stream, this.#progress);
   }
 
   #create(request: WatchCreateRequest): void {
     const { member } = this.#context;
     // Interpret the range exactly as the permission check did.
-    const { key, end } = watchRange(request.key, request.rangeEnd);
+    const { key, end } = toWatchKeyRange(request.key, request.rangeEnd);
     if (end !== undefined && end.length > 0 && compareBytes(key, end) >= 0) return this.#refuse('mvcc: watcher range is empty');
 
-    if (this.#hasTooMany) return this.#refuse(tooMany);
-    const wanted = exactIdOf(request);
+    if (this.#hasTooMany) return this.#refuse(tooManyWatchersReason);
+    const wanted = exactWatchId(request);
     let hubId: number;
     if (typeof wanted === 'number' && wanted >= 0) hubId = wanted;
     else {
       const big = BigInt(wanted);
-      if (this.#aliases?.has(big) === true) return this.#refuse(duplicateId);
+      if (this.#aliases?.has(big) === true) return this.#refuse(duplicateIdReason);
       hubId = this.#nextAlias--;
     }
     const { span } = this.#scope.call;
-    if (span !== undefined) beginWatch(span, request);
+    if (span !== undefined) beginWatchSpan(span, request);
     const watcher = this.#stream.watch(
       {
         key,
@@ -157,16 +157,16 @@ class WatchSession {
       },
       hubId,
     );
-    if (watcher === undefined) return this.#refuse(duplicateId);
+    if (watcher === undefined) return this.#refuse(duplicateIdReason);
     let wireId: WireWatchId | undefined;
     if (hubId < 0) {
       wireId = wanted;
       (this.#aliases ??= new Map()).set(BigInt(wanted), hubId);
     }
     if (request.progressNotify || request.fragment || wireId !== undefined)
-      this.#special.set(watcher.id, { progressNotify: request.progressNotify, idle: true, fragment: request.fragment, wireId });
+      this.#watcherExtras.set(watcher.id, { progressNotify: request.progressNotify, idle: true, fragment: request.fragment, wireId });
     if (request.progressNotify) this.#startProgressTimer();
-    this.#send(controlMessage(this.#context.header(member.kv.currentRev), wireId ?? watcher.id, { created: true }));
+    this.#send(encodeWatchControlMessage(this.#context.header(member.kv.currentRev), wireId ?? watcher.id, { created: true }));
   }
 
   /** Watchers that a compaction ended count too, since their ids take memory until they are cancelled. */
@@ -185,26 +185,26 @@ class WatchSession {
 
   #refuse(reason: string): void {
     const header = this.#context.header(this.#context.member.kv.currentRev);
-    this.#send(controlMessage(header, invalidWatchId, { created: true, canceled: true, cancelReason: reason }));
+    this.#send(encodeWatchControlMessage(header, invalidWatchId, { created: true, canceled: true, cancelReason: reason }));
   }
 
   #cancel(request: WatchCancelRequest): void {
-    const wireId = exactIdOf(request);
+    const wireId = exactWatchId(request);
     const aliased = this.#aliases?.get(BigInt(wireId));
     // The hub's negative ids are aliases, which a client's negative id must not reach.
     const hubId = aliased ?? (typeof wireId === 'number' && wireId >= 0 ? wireId : undefined);
     if (hubId === undefined) return;
     if (this.#stream.compacted.has(hubId)) this.#countCompacted(-1);
     if (!this.#stream.cancel(hubId)) return;
-    this.#special.delete(hubId);
+    this.#watcherExtras.delete(hubId);
     this.#aliases?.delete(BigInt(wireId));
-    this.#send(controlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
+    this.#send(encodeWatchControlMessage(this.#context.header(this.#context.member.kv.currentRev), wireId, { canceled: true }));
   }
 
   /** Answers a progress request, possibly in a later turn than the request. */
   readonly #progress = (rev: number): void => {
-    this.#gathered?.flush();
-    this.#send(controlMessage(this.#context.header(rev), invalidWatchId, {}));
+    this.#batcher?.flush();
+    this.#send(encodeWatchControlMessage(this.#context.header(rev), invalidWatchId, {}));
   };
 
   #startProgressTimer(): void {
@@ -212,7 +212,7 @@ class WatchSession {
     const { clock, config, random } = this.#context.member;
     const interval = config.watchProgressNotifyMs * (1 + random.float() * progressJitter);
     this.#progressTimer = clock.every(interval, () => {
-      for (const [id, special] of this.#special) {
+      for (const [id, special] of this.#watcherExtras) {
         if (!special.progressNotify) continue;
         if (special.idle) this.#stream.requestProgress(id);
         special.idle = true;
@@ -223,7 +223,7 @@ class WatchSession {
   #deliver(d: WatchDelivery): boolean {
     if (this.#scope.over) return true;
     if (this.#full) return false;
-    if (this.#gathered?.take(d) !== true) this.#writeTimed(d);
+    if (this.#batcher?.take(d) !== true) this.#writeTimed(d);
     return true;
   }
 
@@ -232,7 +232,7 @@ class WatchSession {
     const start = clock.mono();
     this.#write(d);
     // A long delivery is reported when it is encoded.
-    if (d.events.length >= longDelivery) return;
+    if (d.events.length >= largeDeliveryEventsMin) return;
     const ms = clock.mono() - start;
     const { watchTimes } = this.#context;
     if (d.events.length > 0) watchTimes.delivered(d.events.length, ms);
@@ -242,20 +242,20 @@ class WatchSession {
 
   #write(d: WatchDelivery): void {
     const { id } = d.watcher;
-    const special = this.#special.size === 0 ? undefined : this.#special.get(id);
+    const special = this.#watcherExtras.size === 0 ? undefined : this.#watcherExtras.get(id);
     const wireId = special?.wireId ?? id;
     if (d.compactRev !== 0) {
       // The alias stays, since the id is in use until the client cancels it.
-      this.#special.delete(id);
+      this.#watcherExtras.delete(id);
       this.#countCompacted(1);
       // As in etcd, this header has no revision.
-      this.#send(controlMessage(this.#context.header(0), wireId, { canceled: true, compactRevision: d.compactRev }));
-    } else if (d.events.length === 0) this.#send(controlMessage(this.#context.header(d.rev), wireId, {}));
+      this.#send(encodeWatchControlMessage(this.#context.header(0), wireId, { canceled: true, compactRevision: d.compactRev }));
+    } else if (d.events.length === 0) this.#send(encodeWatchControlMessage(this.#context.header(d.rev), wireId, {}));
     else {
       if (special !== undefined) special.idle = false;
       const fragmentBytes = special?.fragment === true ? this.#context.member.config.maxRequestBytes + requestOverheadBytes : 0;
       const header = this.#context.header(d.rev);
-      if (d.events.length >= longDelivery) return this.#writeLong(header, wireId, d.events, fragmentBytes);
+      if (d.events.length >= largeDeliveryEventsMin) return this.#writeLong(header, wireId, d.events, fragmentBytes);
       for (const parts of this.#shared.encoder.messages(header, wireId, d.events, fragmentBytes)) this.#send(parts);
     }
   }
@@ -269,7 +269,7 @@ class WatchSession {
     this.#behind = [];
     this.#shared.turns.run(
       this.#whileOpen(
-        longMessages(header, wireId, events, fragmentBytes, (messages) => {
+        encodeLargeDelivery(header, wireId, events, fragmentBytes, (messages) => {
           const behind = this.#behind ?? [];
           this.#behind = undefined;
           if (this.#scope.over) return;
@@ -285,13 +285,13 @@ class WatchSession {
     if (this.#behind !== undefined) this.#fill();
   }
 
-  *#whileOpen(work: Work): Work {
+  *#whileOpen(work: CooperativeTask): CooperativeTask {
     while (!this.#scope.over && work.next().done !== true) yield;
   }
 
   #send(parts: readonly Uint8Array[]): void {
     if (this.#behind !== undefined) this.#behind.push(parts);
-    else if (failpointsOn()) {
+    else if (areFailpointsEnabled()) {
       this.#held.push(parts);
       if (this.#held.length === 1) this.#sendHeld();
     } else this.#sendNow(parts);
@@ -321,7 +321,7 @@ class WatchSession {
   /** A failpoint delays only this stream, like a client that does not read. */
   #sendHeld(): void {
     let inTurn = true;
-    failpointThen('beforeSendWatchResponse', () => {
+    failpointWithCallback('beforeSendWatchResponse', () => {
       if (this.#scope.over) return;
       const parts = this.#held.shift();
       const room = parts === undefined || this.#sendNow(parts);
@@ -333,19 +333,19 @@ class WatchSession {
   }
 }
 
-const tooMany = 'etcdserver: too many watchers';
-const duplicateId = 'mvcc: duplicate watch ID provided on the WatchStream';
+const tooManyWatchersReason = 'etcdserver: too many watchers';
+const duplicateIdReason = 'mvcc: duplicate watch ID provided on the WatchStream';
 
 /**
  * The exact watch id of a request. The codec decodes counters as numbers, which cannot hold all
  * 64-bit ids, so ids beyond 2^53 are decoded again.
  */
-function exactIdOf(request: WatchCreateRequest | WatchCancelRequest): WireWatchId {
+function exactWatchId(request: WatchCreateRequest | WatchCancelRequest): WireWatchId {
   return exactIds.get(request) ?? request.watchId;
 }
 const exactIds = new WeakMap<object, bigint>();
 
-const exactWatchRequest: Codec<WatchRequest> = codec<WatchRequest>({
+const exactWatchRequest: ProtoCodec<WatchRequest> = createProtoCodec<WatchRequest>({
   ...WatchRequest,
   read(r, end) {
     const start = r.pos;
@@ -364,7 +364,7 @@ const exactWatchRequest: Codec<WatchRequest> = codec<WatchRequest>({
  * 1). The body was already decoded, so it is valid.
  */
 function findWatchId(body: Uint8Array, isCancel: boolean): bigint | undefined {
-  const r = new Reader(body);
+  const r = new ProtoReader(body);
   const outer = isCancel ? 0x12 : 0x0a;
   const wanted = isCancel ? 0x08 : 0x38;
   let found: bigint | undefined;

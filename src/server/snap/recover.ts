@@ -4,7 +4,7 @@ import { WalError } from '../wal/errors.ts';
 import { WAL, type OpenedWal, type WalOptions } from '../wal/wal.ts';
 import type { Snapshotter } from './snapshotter.ts';
 
-export interface Recovered extends OpenedWal {
+export interface RecoveredWal extends OpenedWal {
   /** Undefined when the log is complete and has no snapshot yet. */
   readonly snapshot: Snapshot | undefined;
 }
@@ -14,7 +14,7 @@ export interface Recovered extends OpenedWal {
  * it from its beginning.
  * @throws WalError  also when there is no usable snapshot, and the beginning of the log was removed
  */
-export function openRecovered(options: WalOptions, snapshotter: Snapshotter): Recovered {
+export function openWalAtNewestSnapshot(options: WalOptions, snapshotter: Snapshotter): RecoveredWal {
   for (const name of snapshotter.names()) {
     const snapshot = snapshotter.load(name);
     if (snapshot === undefined) continue;
@@ -23,7 +23,7 @@ export function openRecovered(options: WalOptions, snapshotter: Snapshotter): Re
       snapshotter.recorded(name.index);
       return { ...opened, snapshot };
     } catch (error) {
-      if (!isUnknownSnapshot(error)) throw error;
+      if (!isSnapshotNotInWal(error)) throw error;
       options.log.warn('skipped a snapshot that the WAL does not know', { name: name.name, error: error.message });
     }
   }
@@ -31,7 +31,7 @@ export function openRecovered(options: WalOptions, snapshotter: Snapshotter): Re
 }
 
 /** Whether the log could not be read from a snapshot because it has no record of it. */
-export function isUnknownSnapshot(error: unknown): error is WalError {
+export function isSnapshotNotInWal(error: unknown): error is WalError {
   return (
     error instanceof WalError &&
     (error.code === 'snapshot-not-found' || error.code === 'snapshot-mismatch' || error.code === 'segment-not-found')

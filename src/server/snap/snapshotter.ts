@@ -15,11 +15,11 @@ import { crc32c } from '../../base/crc32c.ts';
 import { DiskError, type Disk, type DiskOp, type DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { Snapshot } from '../../raft/types.ts';
-import { removeInBackground, type Submit } from '../../store/files.ts';
+import { removeDirInBackground, type SubmitDiskJob } from '../../store/files.ts';
 import { hex16 } from '../wal/format.ts';
 
 /** The directory with the files of a store that is still being received. */
-export const partialStoreName = 'tmp-store';
+export const partialStoreDirName = 'tmp-store';
 /**
  * A start keeps that directory only with this much free space, a few WAL segments. Otherwise a member
  * that it has stopped by filling the disk could not start again.
@@ -28,7 +28,7 @@ const resumeFreeBytesMin = 256 * 1024 * 1024;
 /** Names of received databases. */
 const databaseName = /^([0-9a-f]{16})\.snap\.db$/;
 
-export interface SnapshotName {
+export interface SnapshotFileInfo {
   readonly name: string;
   readonly term: number;
   readonly index: number;
@@ -38,7 +38,7 @@ export interface SnapshotName {
  * The snapshot file cannot be used: it is `empty`, or it is `corrupt`, with a wrong checksum or
  * format.
  */
-export class SnapshotError extends Error {
+export class SnapshotFileError extends Error {
   readonly code: 'empty' | 'corrupt';
   readonly path: string;
 
@@ -83,7 +83,7 @@ export class Snapshotter {
    */
   save(snapshot: Snapshot, done: (error: DiskError | undefined, syncMs: number) => void): void {
     this.#thread ??= this.#disk.thread('snap');
-    const place = placeOf(snapshot);
+    const place = snapshotPosition(snapshot);
     if (place === undefined) {
       this.#thread.submit([], done);
       return;
@@ -114,7 +114,7 @@ export class Snapshotter {
 
   /** Like `save`, but synchronous: for the start and for offline tools. @throws DiskError */
   saveSync(snapshot: Snapshot): void {
-    const place = placeOf(snapshot);
+    const place = snapshotPosition(snapshot);
     if (place === undefined) return;
     const temporary = `${this.#dir}/tmp-${place.name}`;
     const file = this.#disk.open(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
@@ -129,8 +129,8 @@ export class Snapshotter {
   }
 
   /** Snapshot files, newest first. */
-  names(): SnapshotName[] {
-    const found: SnapshotName[] = [];
+  names(): SnapshotFileInfo[] {
+    const found: SnapshotFileInfo[] = [];
     for (const name of this.#disk.list(this.#dir)) {
       const parsed = parseSnapshotName(name);
       if (parsed !== undefined) found.push(parsed);
@@ -138,15 +138,15 @@ export class Snapshotter {
     return found.reverse();
   }
 
-  /** Reads one file. @throws SnapshotError, DiskError */
-  read(name: SnapshotName): Snapshot {
+  /** Reads one file. @throws SnapshotFileError, DiskError */
+  read(name: SnapshotFileInfo): Snapshot {
     const path = `${this.#dir}/${name.name}`;
     const file = this.#disk.open(path, { write: false });
     try {
       const bytes = new Uint8Array(file.size());
       file.read(bytes, 0);
       const snapshot = decodeSnapshotFile(bytes, path);
-      if (snapshot.metadata?.index !== name.index || snapshot.metadata.term !== name.term) throw new SnapshotError('corrupt', path);
+      if (snapshot.metadata?.index !== name.index || snapshot.metadata.term !== name.term) throw new SnapshotFileError('corrupt', path);
       return snapshot;
     } finally {
       file.close();
@@ -154,11 +154,11 @@ export class Snapshotter {
   }
 
   /** Reads one file. Renames an invalid one to `NAME.broken`, and returns undefined. */
-  load(name: SnapshotName): Snapshot | undefined {
+  load(name: SnapshotFileInfo): Snapshot | undefined {
     try {
       return this.read(name);
     } catch (error) {
-      if (!(error instanceof SnapshotError)) throw error;
+      if (!(error instanceof SnapshotFileError)) throw error;
       const path = `${this.#dir}/${name.name}`;
       this.#log.warn('failed to read a snap file', { path, error: error.message });
       this.#disk.rename(path, `${path}.broken`);
@@ -181,13 +181,13 @@ export class Snapshotter {
     const all = this.#disk.list(this.#dir);
     // Stores that raft did not need take the most room, and no start will use them.
     const isUnused = (n: string): boolean =>
-      databaseName.test(n) && indexOfFile(n) < this.#recorded && this.#disk.stat(`${this.#dir}/${n}`)?.isDirectory === true;
+      databaseName.test(n) && parseFileIndex(n) < this.#recorded && this.#disk.stat(`${this.#dir}/${n}`)?.isDirectory === true;
     this.#remove(all.filter(isUnused), 'failed to remove a store that was received and not used');
     if (keep === 0) return [];
     const removed: string[] = [];
     for (const kind of [/^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/, databaseName]) {
       const files = all.filter((n) => kind.test(n));
-      removed.push(...files.slice(0, Math.max(0, files.length - keep)).filter((n) => indexOfFile(n) < this.#recorded));
+      removed.push(...files.slice(0, Math.max(0, files.length - keep)).filter((n) => parseFileIndex(n) < this.#recorded));
     }
     this.#remove(removed, 'failed to purge snap files');
     return removed;
@@ -223,7 +223,7 @@ export class Snapshotter {
 
   /** Removes incomplete snapshots and defragmentation files at a start. Returns their names. */
   removeOrphans(): string[] {
-    const isKept = (name: string): boolean => name === partialStoreName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
+    const isKept = (name: string): boolean => name === partialStoreDirName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
     const orphans = this.#disk.list(this.#dir).filter((n) => (n.startsWith('tmp') || n.startsWith('db.tmp')) && !isKept(n));
     for (const name of orphans) {
       this.#disk.removeTree(`${this.#dir}/${name}`);
@@ -246,7 +246,7 @@ export class Snapshotter {
       if (error !== undefined && error.code !== 'ENOENT') this.#log.warn(failure, { error: error.message });
       if (--left === 0) this.#log.info('purged', { names });
     };
-    const submit: Submit = (ops, done) => {
+    const submit: SubmitDiskJob = (ops, done) => {
       if (this.#thread !== thread) return false;
       thread.submit(ops, done);
       return true;
@@ -255,14 +255,14 @@ export class Snapshotter {
       const path = `${this.#dir}/${name}`;
       // A store that was received and never used.
       if (this.#disk.stat(path)?.isDirectory === true)
-        removeInBackground({ disk: this.#disk, dir: path, aside: `${this.#dir}/tmp-removed-${name}`, submit, done: removed });
+        removeDirInBackground({ disk: this.#disk, dir: path, aside: `${this.#dir}/tmp-removed-${name}`, submit, done: removed });
       else thread.submit([{ kind: 'unlink', path }], removed);
     }
   }
 }
 
 /** The index in the name of `TERM-INDEX.snap` or `INDEX.snap.db`. */
-function indexOfFile(name: string): number {
+function parseFileIndex(name: string): number {
   return Number.parseInt(name.slice(name.indexOf('-') + 1), 16);
 }
 
@@ -270,7 +270,7 @@ export function snapshotFileName(term: number, index: number): string {
   return `${hex16(term)}-${hex16(index)}.snap`;
 }
 
-export function parseSnapshotName(name: string): SnapshotName | undefined {
+export function parseSnapshotName(name: string): SnapshotFileInfo | undefined {
   const m = /^([0-9a-f]{16})-([0-9a-f]{16})\.snap$/.exec(name);
   if (m === null) return undefined;
   const term = Number.parseInt(m[1] as string, 16);
@@ -283,21 +283,21 @@ export function encodeSnapshotFile(snapshot: Snapshot): Uint8Array {
   return SnapshotFile.encode({ crc: crc32c(0, data), data });
 }
 
-/** @throws SnapshotError */
+/** @throws SnapshotFileError */
 export function decodeSnapshotFile(bytes: Uint8Array, path: string): Snapshot {
-  if (bytes.length === 0) throw new SnapshotError('empty', path);
+  if (bytes.length === 0) throw new SnapshotFileError('empty', path);
   try {
     const file = SnapshotFile.decode(bytes);
-    if (file.data.length === 0 || file.crc === 0) throw new SnapshotError('empty', path);
-    if (crc32c(0, file.data) !== file.crc) throw new SnapshotError('corrupt', path);
+    if (file.data.length === 0 || file.crc === 0) throw new SnapshotFileError('empty', path);
+    if (crc32c(0, file.data) !== file.crc) throw new SnapshotFileError('corrupt', path);
     return SnapshotCodec.decode(file.data);
   } catch (error) {
-    if (error instanceof SnapshotError) throw error;
-    throw new SnapshotError('corrupt', path, error);
+    if (error instanceof SnapshotFileError) throw error;
+    throw new SnapshotFileError('corrupt', path, error);
   }
 }
 
-function placeOf(snapshot: Snapshot): SnapshotName | undefined {
+function snapshotPosition(snapshot: Snapshot): SnapshotFileInfo | undefined {
   const metadata = snapshot.metadata;
   if (metadata === undefined || metadata.index === 0) return undefined;
   return { name: snapshotFileName(metadata.term, metadata.index), term: metadata.term, index: metadata.index };

@@ -5,20 +5,20 @@
  */
 import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
-import { type ClusterAccess, credentialsOf } from '../../console/access.ts';
-import { Console } from '../../console/console.ts';
-import { hostName } from '../../console/http.ts';
-import { NetworkAccess } from '../../console/network-access.ts';
+import { type ClusterAccess, loginClientOptions } from '../../console/access.ts';
+import { WebConsole } from '../../console/console.ts';
+import { parseHostHeader } from '../../console/http.ts';
+import { NetworkClusterAccess } from '../../console/network-access.ts';
 import page from '../console/page.html';
 import type { Channel } from '../../wire/channel.ts';
 import type { ChannelTls } from '../../wire/channel-options.ts';
-import { tlsFromFiles } from '../../wire/tls-from-files.ts';
+import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import type { HttpRequest } from '../../wire/http.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 
-export interface ConsoleDoorOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
+export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
   /**
    * Opens a channel to this member inside the process. The audit log names `from`, the visitor's
    * address, with the visitor's calls.
@@ -28,23 +28,23 @@ export interface ConsoleDoorOptions extends Pick<ServerOptions, 'config' | 'cloc
 }
 
 /** Maximum number of addresses that the audit log tells apart while there are no users. */
-const guestsMax = 64;
+const anonymousAddressesMax = 64;
 
-const withoutUsers =
+const noUsersMessage =
   "The cluster has no users: without them the console is for the member's own machine, and with --client-cert-auth for holders of a certificate, but never through a proxy. Add users and switch authentication on.";
 
 type Credentials = Pick<ClientOptions, 'username' | 'password' | 'tokens'>;
 
-export function openConsole({ config, clock, log, channel, metrics }: ConsoleDoorOptions): Console {
-  const open = (credentials: Credentials, from?: string): ClusterAccess => memberAccess(config, () => channel(from), metrics, credentials);
+export function openMemberConsole({ config, clock, log, channel, metrics }: MemberConsoleOptions): WebConsole {
+  const open = (credentials: Credentials, from?: string): ClusterAccess => createMemberClusterAccess(config, () => channel(from), metrics, credentials);
   const guest = open({});
   const guests = new Map<string, ClusterAccess>();
   const guestFrom = (from: string): ClusterAccess => {
-    if (!guests.has(from) && guests.size < guestsMax) guests.set(from, open({}, from));
+    if (!guests.has(from) && guests.size < anonymousAddressesMax) guests.set(from, open({}, from));
     return guests.get(from) ?? guest;
   };
-  const names = [...config.listenConsoleUrls, ...config.advertiseClientUrls].map((url) => hostName(url.replace(/^[a-z]+:\/\//, '')));
-  return new Console({
+  const names = [...config.listenConsoleUrls, ...config.advertiseClientUrls].map((url) => parseHostHeader(url.replace(/^[a-z]+:\/\//, '')));
+  return new WebConsole({
     page,
     clock,
     log,
@@ -54,14 +54,14 @@ export function openConsole({ config, clock, log, channel, metrics }: ConsoleDoo
     publicUrls: config.publicConsoleUrls,
     publicFlag: '--console-public-urls',
     client: guest.client,
-    open: (login, token, request) => open(credentialsOf(login, token), placeOf(request)),
-    withoutUsers,
-    guest: (request) => (isTrusted(request, config) ? guestFrom(placeOf(request)) : undefined),
+    open: (login, token, request) => open(loginClientOptions(login, token), clientAddress(request)),
+    withoutUsers: noUsersMessage,
+    guest: (request) => (isTrusted(request, config) ? guestFrom(clientAddress(request)) : undefined),
   });
 }
 
 /** Where a visitor comes from. Browsers change the port with each connection. */
-const placeOf = ({ peer }: HttpRequest): string => peer.address.replace(/:\d+$/, '');
+const clientAddress = ({ peer }: HttpRequest): string => peer.address.replace(/:\d+$/, '');
 
 /**
  * Whether a visitor may use the console without a login, in a cluster without users. Otherwise
@@ -76,17 +76,17 @@ function isTrusted({ peer, secure }: HttpRequest, config: ServerConfig): boolean
 /**
  * The cluster as the console sees it: this member inside the process, the others over the network.
  */
-export function memberAccess(config: ServerConfig, channel: () => Channel, metrics: () => string, credentials: Credentials): ClusterAccess {
+export function createMemberClusterAccess(config: ServerConfig, channel: () => Channel, metrics: () => string, credentials: Credentials): ClusterAccess {
   const own = new Client({ endpoints: config.advertiseClientUrls, connect: channel, ...credentials });
   const isOwn = (urls: readonly string[]): boolean => urls.some((url) => config.advertiseClientUrls.includes(url));
-  let others: NetworkAccess | undefined;
+  let others: NetworkClusterAccess | undefined;
   const options = (): ClientOptions => ({
     endpoints: config.advertiseClientUrls,
     connect: connectHttp2,
-    tls: tlsOf(config),
+    tls: outboundTls(config),
     ...credentials,
   });
-  const network = (): NetworkAccess => (others ??= new NetworkAccess(options()));
+  const network = (): NetworkClusterAccess => (others ??= new NetworkClusterAccess(options()));
   return {
     user: credentials.username ?? '',
     client: own,
@@ -107,10 +107,10 @@ export function memberAccess(config: ServerConfig, channel: () => Channel, metri
  * TLS for calls to the other members: with the certificate that this member shows its clients, or
  * the one configured for calling.
  */
-function tlsOf({ clientTls }: ServerConfig): ChannelTls | undefined {
+function outboundTls({ clientTls }: ServerConfig): ChannelTls | undefined {
   const { certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFile } = clientTls;
   if (certFile === '' && trustedCaFile === '') return undefined;
-  return tlsFromFiles({
+  return loadTlsFromFiles({
     caFile: trustedCaFile,
     certFile: clientCertFile === '' ? certFile : clientCertFile,
     keyFile: clientKeyFile === '' ? keyFile : clientKeyFile,

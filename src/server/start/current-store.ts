@@ -8,52 +8,52 @@ import type { LogFields } from '../../base/log.ts';
 import type { Snapshot, SnapshotMetadata } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { BucketAuthStore } from '../auth/bucket-auth-store.ts';
-import type { DataPaths } from '../bootstrap/data-dir.ts';
-import { closeStore } from '../bootstrap/database-file.ts';
-import { installDatabase } from '../bootstrap/received-database.ts';
+import type { DataDirPaths } from '../bootstrap/data-dir.ts';
+import { closeAndExportStore } from '../bootstrap/database-file.ts';
+import { installReceivedDatabase } from '../bootstrap/received-database.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { Cluster } from '../membership/cluster.ts';
-import { membersIn } from '../membership/conf-state.ts';
-import type { Store } from '../mvcc/store.ts';
+import type { ClusterMembership } from '../membership/cluster.ts';
+import { readStoredMembers } from '../membership/conf-state.ts';
+import type { WatchableStore } from '../mvcc/store.ts';
 import type { RevisionTimes } from '../observe/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type { ServerOptions } from '../server.ts';
-import { openSegmentsFor } from './descriptors.ts';
-import { NeededRowsError } from './needed-rows.ts';
-import { BackendSlot } from '../../store/backend-slot.ts';
-import { type Backend, type BucketName, CorruptError } from '../../store/backend.ts';
-import { loggedDefragment } from '../../store/logged-defragment.ts';
+import { openSegmentLimit } from './descriptors.ts';
+import { StartupRepairError } from './needed-rows.ts';
+import { SwappableBackend } from '../../store/backend-slot.ts';
+import { type Backend, type BucketName, StoreCorruptError } from '../../store/backend.ts';
+import { defragmentWithLogging } from '../../store/logged-defragment.ts';
 import { MeteredDisk } from '../../store/metered-disk.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { hex16 } from '../wal/format.ts';
 
 /** Buckets that must be completely readable for a start: access control and membership. */
-const indispensable: readonly BucketName[] = ['auth', 'authRoles', 'authUsers', 'members', 'members_removed'];
+const requiredBuckets: readonly BucketName[] = ['auth', 'authRoles', 'authUsers', 'members', 'members_removed'];
 
 /** Pause between two looks at whether all watchers have been told, ms. */
-const toldLookMs = 1;
+const watcherPollMs = 1;
 
 export interface CurrentStoreOptions {
   readonly server: ServerOptions;
-  readonly paths: DataPaths;
+  readonly paths: DataDirPaths;
   readonly metrics: ServerMetrics;
   readonly onFatal: (error: Error) => void;
   readonly times?: Pick<RevisionTimes, 'save'> | undefined;
 }
 
 /** Everything that reads the store at the start, and again when it is replaced. */
-export interface StoreReaders {
+export interface StoreConsumers {
   readonly lessor: Pick<Lessor, 'restore'>;
-  readonly kv: Pick<Store, 'restore'> & { readonly watchers: Pick<Store['watchers'], 'owesEvents'> };
+  readonly kv: Pick<WatchableStore, 'restore'> & { readonly watchers: Pick<WatchableStore['watchers'], 'owesEvents'> };
   readonly alarms: Pick<AlarmStore, 'restore'>;
   readonly auth: Pick<BucketAuthStore, 'restore'>;
-  readonly cluster: Pick<Cluster, 'restore'>;
+  readonly cluster: Pick<ClusterMembership, 'restore'>;
   readonly member: { swapBackend(backend: Backend): void };
 }
 
 export class CurrentStore {
   /** Always refers to the current store; for replicated state other than keys. */
-  readonly slot: BackendSlot;
+  readonly slot: SwappableBackend;
   /** Rows that could not be read when the store was opened. */
   readonly damagedAtOpen: LogBackend['damagedAtOpen'];
   readonly #options: CurrentStoreOptions;
@@ -62,7 +62,7 @@ export class CurrentStore {
   #isClosing = false;
 
   /**
-   * @throws CorruptError when indispensable data is damaged; NeededRowsError when other members
+   * @throws StoreCorruptError when indispensable data is damaged; NeededRowsError when other members
    * have it
    */
   constructor(options: CurrentStoreOptions) {
@@ -71,7 +71,7 @@ export class CurrentStore {
     const store = this.#open();
     this.damagedAtOpen = store.damagedAtOpen;
     this.#store = store;
-    this.slot = new BackendSlot(store);
+    this.slot = new SwappableBackend(store);
   }
 
   get backend(): LogBackend {
@@ -85,7 +85,7 @@ export class CurrentStore {
     const store = openBackend({
       ...defaultBackendOptions,
       cacheBytes: config.backendCacheBytes,
-      openSegmentsMax: openSegmentsFor(server.figures?.maxFds() ?? 0),
+      openSegmentsMax: openSegmentLimit(server.figures?.maxFds() ?? 0),
       ...server.sizes?.store,
       disk: this.#disk,
       clock: server.runtimeFigures?.turns.measured(clock, 'store') ?? clock,
@@ -98,7 +98,7 @@ export class CurrentStore {
       opensDamaged: true,
       onCommit: () => times?.save(),
     });
-    refuseDamage(store, config.name);
+    refuseCorruptStore(store, config.name);
     return store;
   }
 
@@ -109,7 +109,7 @@ export class CurrentStore {
     const { snapDir, backendDir } = paths;
     const path = `${snapDir}/${hex16(metadata.index)}.snap.db`;
     const [open, isClosing] = [() => this.#open(), () => this.#isClosing];
-    return installDatabase(
+    return installReceivedDatabase(
       { disk, clock, log, path, snapDir, backendDir, metadata, former: this.#store, open, build, isClosing },
       (next) => {
         this.#store = next;
@@ -123,7 +123,7 @@ export class CurrentStore {
    * Like `swap`, on a running member: everything reads the new store. With millions of leases and
    * watchers this takes several turns, during which nothing is applied. Then calls `done`.
    */
-  install(snapshot: Snapshot, readers: StoreReaders, done: (next: Backend) => void): void {
+  install(snapshot: Snapshot, readers: StoreConsumers, done: (next: Backend) => void): void {
     const { metadata } = snapshot;
     invariant(metadata !== undefined, 'a received snapshot has a position');
     const { log } = this.#options.server;
@@ -149,7 +149,7 @@ export class CurrentStore {
       restore('cluster configuration', () => cluster.restore());
       member.swapBackend(next);
     };
-    this.#allTold(kv)
+    this.#waitForWatchersNotified(kv)
       .then(() => this.swap(metadata, swapped))
       .then(() => Promise.all(rest))
       .then(
@@ -159,8 +159,8 @@ export class CurrentStore {
   }
 
   /** Resolves when the watchers have the events of the last change, which they read from this store. */
-  async #allTold({ watchers }: StoreReaders['kv']): Promise<void> {
-    while (watchers.owesEvents) await new Promise<void>((resolve) => void this.#options.server.clock.after(toldLookMs, resolve));
+  async #waitForWatchersNotified({ watchers }: StoreConsumers['kv']): Promise<void> {
+    while (watchers.owesEvents) await new Promise<void>((resolve) => void this.#options.server.clock.after(watcherPollMs, resolve));
   }
 
   /** Applies `--bootstrap-defrag-threshold-megabytes`. */
@@ -178,13 +178,13 @@ export class CurrentStore {
       });
       return;
     }
-    await loggedDefragment(backend, { log, clock, path: this.#options.paths.backendDir });
+    await defragmentWithLogging(backend, { log, clock, path: this.#options.paths.backendDir });
   }
 
   async close(): Promise<void> {
     this.#isClosing = true;
     const { databaseFile, disk, clock, log } = this.#options.server;
-    if (databaseFile === true) await closeStore({ disk, clock, log, snapDir: this.#options.paths.snapDir, backend: this.#store });
+    if (databaseFile === true) await closeAndExportStore({ disk, clock, log, snapDir: this.#options.paths.snapDir, backend: this.#store });
     else await this.#store.close();
   }
 }
@@ -194,16 +194,16 @@ export class CurrentStore {
  * every member for access control and membership. Nothing was written, so the next start gives the
  * same result.
  */
-function refuseDamage(store: LogBackend, name: string): void {
+function refuseCorruptStore(store: LogBackend, name: string): void {
   const [damage] = store.damagedAtOpen;
   if (damage === undefined) return;
-  const lost = store.incompleteAtOpen.filter((bucket) => indispensable.includes(bucket));
-  const members = membersIn(store);
+  const lost = store.incompleteAtOpen.filter((bucket) => requiredBuckets.includes(bucket));
+  const members = readStoredMembers(store);
   const hasPeers = members.length > 1;
   if (!hasPeers && lost.length === 0) return;
   store.abandon();
-  if (hasPeers) throw new NeededRowsError(store.damagedAtOpen, members, name);
-  throw new CorruptError({
+  if (hasPeers) throw new StartupRepairError(store.damagedAtOpen, members, name);
+  throw new StoreCorruptError({
     path: damage.path,
     offset: damage.offset,
     what: `${damage.what}; with them went entries of ${lost.join(', ')}, without which the member would let in anybody, or not know its peers: "tsetcd util snapshot restore --skip-corrupt" saves the rest`,

@@ -5,43 +5,43 @@ import { defaultWireLimits } from '../../wire/limits.ts';
 /** File descriptors reserved for Node itself (about 35), the log, `openSegmentsMin` segments, and connections to and from six peers. */
 const reservedDescriptors = 300;
 /** A process with fewer descriptors reserves as many as etcd, and keeps fewer segments open. */
-const few = { descriptors: 2048, reserved: 150, openSegments: 16 };
+const lowFdLimit = { descriptors: 2048, reserved: 150, openSegments: 16 };
 /** Enough for a store of 256 GiB. */
 const openSegmentsMax = 4096;
 /** The store takes this share of the descriptors that are left over. */
 const storeShare = 1 / 8;
 
 /** Connections that a peer port takes although clients have used up the limit: about ten for each other member of seven. */
-export const ownPeerConnections = 64;
+export const reservedPeerConnections = 64;
 
 /** Descriptors for the ports, threads, log and segments of each further member that a process embeds. */
-export const furtherMemberDescriptors = 64;
+export const fdsPerExtraMember = 64;
 
-const isFew = (descriptors: number): boolean => descriptors > 0 && descriptors < few.descriptors;
+const isLowFdLimit = (descriptors: number): boolean => descriptors > 0 && descriptors < lowFdLimit.descriptors;
 
 /** The number of client connections for which there are enough file descriptors. */
-export function connectionsFor(descriptors: number): number {
+export function clientConnectionLimit(descriptors: number): number {
   const { connectionsMax } = defaultWireLimits;
   if (descriptors <= 0) return connectionsMax;
-  const reserved = isFew(descriptors) ? few.reserved : reservedDescriptors;
+  const reserved = isLowFdLimit(descriptors) ? lowFdLimit.reserved : reservedDescriptors;
   const free = descriptors > 2 * reserved ? descriptors - reserved : descriptors >> 1;
   return Math.max(1, Math.min(connectionsMax, free));
 }
 
 /** The reserve covers the own connections of one peer port. Those of further ones are taken from the clients. */
-export function connectionsBeside(peerPorts: number, descriptors: number): number {
-  const all = connectionsFor(descriptors);
-  return isPlenty(descriptors) ? all : all - Math.min(all >> 1, Math.max(0, peerPorts - 1) * ownPeerConnections);
+export function clientLimitWithPeerPorts(peerPorts: number, descriptors: number): number {
+  const all = clientConnectionLimit(descriptors);
+  return hasAmpleFileDescriptors(descriptors) ? all : all - Math.min(all >> 1, Math.max(0, peerPorts - 1) * reservedPeerConnections);
 }
 
 /** Whether clients and peers can each have their full number of connections, beside all open segments. */
-export function isPlenty(descriptors: number): boolean {
+export function hasAmpleFileDescriptors(descriptors: number): boolean {
   return descriptors <= 0 || descriptors >= 2 * defaultWireLimits.connectionsMax + openSegmentsMax + reservedDescriptors;
 }
 
 /** The number of segments that may be open. Reading a row from another one takes twice as long. */
-export function openSegmentsFor(descriptors: number): number {
-  if (isFew(descriptors)) return few.openSegments;
-  const left = Math.max(0, descriptors - reservedDescriptors - connectionsFor(descriptors));
+export function openSegmentLimit(descriptors: number): number {
+  if (isLowFdLimit(descriptors)) return lowFdLimit.openSegments;
+  const left = Math.max(0, descriptors - reservedDescriptors - clientConnectionLimit(descriptors));
   return Math.min(openSegmentsMax, openSegmentsMin + Math.floor(left * storeShare));
 }

@@ -1,20 +1,20 @@
 /** What the members that run inside a program share: those of `tsetcd/server` and of `tsetcd/testing`. */
 import type { Clock } from '../../base/clock.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
-import { processFigures } from '../../host/process-figures.ts';
+import { processMetricReaders } from '../../host/process-figures.ts';
 import { RealRandom } from '../../host/real-random.ts';
-import { makeTokens } from '../auth/make-tokens.ts';
-import { parseTokenOptions } from '../auth/token-options.ts';
-import { buildConfig } from '../config/build-config.ts';
+import { createTokenProvider } from '../auth/make-tokens.ts';
+import { parseAuthTokenOptions } from '../auth/token-options.ts';
+import { buildServerConfig } from '../config/build-config.ts';
 import type { ServerConfig } from '../config/config.ts';
-import { readOptions } from '../config/options.ts';
+import { readServerOptions } from '../config/options.ts';
 import type { ServerOptions } from '../server.ts';
 
 /** Flags of `tsetcd server`, without dashes. A later entry overrides an earlier one. */
 type Flags = Readonly<Record<string, string | number | boolean>>;
 
 /** Config files and the environment are not used. Without `dataDir`, the data is in memory. @throws ConfigError */
-export function embeddedConfig(options: {
+export function buildEmbeddedConfig(options: {
   readonly name: string;
   readonly url: string;
   readonly dataDir?: string | undefined;
@@ -28,13 +28,13 @@ export function embeddedConfig(options: {
     '--listen-peer-urls=http://127.0.0.1:0',
     ...Object.entries(options.flags ?? {}).map(([flag, value]) => `--${flag}=${String(value)}`),
   ];
-  const { config } = buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles }));
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: refuseConfigFile, parseYaml: refuseConfigFile }));
   if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
     throw new Error('auto-tls keeps its certificate in a data directory: give one');
   return config;
 }
 
-export function embeddedOptions(
+export function embeddedServerOptions(
   config: ServerConfig,
   clock: Clock,
 ): Pick<ServerOptions, 'config' | 'clock' | 'random' | 'hasher' | 'tokens' | 'runtime' | 'figures'> {
@@ -44,17 +44,17 @@ export function embeddedOptions(
     clock,
     random,
     hasher: new PasswordWorker(),
-    tokens: makeTokens(parseTokenOptions(config.authToken), {
+    tokens: createTokenProvider(parseAuthTokenOptions(config.authToken), {
       clock,
       random,
       simpleTtlMs: config.authTokenTtlSeconds * 1000,
-      readFile: noFiles,
+      readFile: refuseConfigFile,
     }),
     runtime: { name: `node${process.versions.node}`, os: process.platform, arch: process.arch, cpus: 1, argv: process.argv },
-    figures: processFigures,
+    figures: processMetricReaders,
   };
 }
 
-function noFiles(): never {
+function refuseConfigFile(): never {
   throw new Error('a config file is for the program, not for an embedded member');
 }

@@ -10,11 +10,11 @@
 import { DiskError } from '../../base/disk.ts';
 import { InvariantError } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
-import { CorruptError } from '../../store/backend.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
 
-export function handlerErrors(log: Log, onFatal: (error: Error) => void): (error: unknown) => void {
+export function createHandlerErrorCallback(log: Log, onFatal: (error: Error) => void): (error: unknown) => void {
   return (error) => {
-    if (error instanceof InvariantError || error instanceof DiskError || error instanceof CorruptError) onFatal(error);
+    if (error instanceof InvariantError || error instanceof DiskError || error instanceof StoreCorruptError) onFatal(error);
     else log.error('a request failed for a mistake in this program', { error, stack: error instanceof Error ? error.stack : undefined });
   };
 }

@@ -5,12 +5,12 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Disk } from '../../base/disk.ts';
 import { type Log, silentLog } from '../../base/log.ts';
-import { CorruptError } from '../../store/backend.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
 import { hasCheckpoint } from '../../store/revlog/checkpoint.ts';
-import { removeDamagedIndex } from '../../store/revlog/index-copy.ts';
+import { removeCorruptIndex } from '../../store/revlog/index-copy.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
 
-export interface IndexReceivedOptions {
+export interface IndexReceivedStoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
@@ -18,16 +18,16 @@ export interface IndexReceivedOptions {
   readonly buildIndex?: ((dir: string, log: Log) => Promise<void>) | undefined;
 }
 
-/** @throws CorruptError, DiskError, StoreBuildError */
-export async function indexReceived(dir: string, { disk, clock, log, buildIndex }: IndexReceivedOptions): Promise<void> {
+/** @throws StoreCorruptError, DiskError, StoreBuildError */
+export async function indexReceivedStore(dir: string, { disk, clock, log, buildIndex }: IndexReceivedStoreOptions): Promise<void> {
   // Omit warnings, since it is normal that there is no index yet.
   const told: Log = { ...silentLog, info: (message, fields) => log.info(message, fields) };
   if (buildIndex !== undefined) await buildIndex(dir, told);
   else {
-    removeDamagedIndex(disk, dir);
+    removeCorruptIndex(disk, dir);
     await openBackend({ ...defaultBackendOptions, disk, clock, log: told, dir }).close();
   }
   // An index is written only for a store without damage, and when the disk has room for it.
   if (!hasCheckpoint(disk, dir))
-    throw new CorruptError({ path: dir, offset: 0, what: 'the received store is damaged, or has no room for its index' });
+    throw new StoreCorruptError({ path: dir, offset: 0, what: 'the received store is damaged, or has no room for its index' });
 }

@@ -2,74 +2,74 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
-import { connectionsBeside, furtherMemberDescriptors, isPlenty, ownPeerConnections } from './descriptors.ts';
-import type { Undo } from './undo.ts';
+import { clientLimitWithPeerPorts, fdsPerExtraMember, hasAmpleFileDescriptors, reservedPeerConnections } from './descriptors.ts';
+import type { CleanupStack } from './undo.ts';
 import type { Log } from '../../base/log.ts';
-import { HandlerTable } from '../../wire/call.ts';
+import { GrpcHandlerTable } from '../../wire/call.ts';
 import type { HttpHandler, UpgradeHandler } from '../../wire/http.ts';
-import { plainText, respond } from '../../wire/http-answers.ts';
-import { limitsAsked, type WireLimits } from '../../wire/limits.ts';
+import { plainTextContentType, sendHttpResponse } from '../../wire/http-answers.ts';
+import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
 import type { TlsFiles } from '../../host/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { Listener, ListenerTls } from '../../wire/listener.ts';
-import type { SharedConnections } from '../../wire/port.ts';
+import type { ClientListener, ListenerTls } from '../../wire/listener.ts';
+import type { SharedConnectionCount } from '../../wire/port.ts';
 import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { isSecureUrl } from '../config/tls.ts';
-import { serverVersion } from '../../base/version.ts';
+import { etcdServerVersion } from '../../base/version.ts';
 import type { Member } from '../consensus/member.ts';
-import { membersIn } from '../membership/conf-state.ts';
-import { startingEmptyText, startingText } from '../membership/remote-cluster.ts';
-import { addressText, ReservedPort } from '../http/addresses.ts';
-import { Gateway } from '../http/gateway.ts';
-import { upgradeGateway } from '../http/gateway-websocket.ts';
-import { handlerErrors } from './handler-errors.ts';
+import { readStoredMembers } from '../membership/conf-state.ts';
+import { peerStartingEmptyMessage, peerStartingMessage } from '../membership/remote-cluster.ts';
+import { formatListenAddress, ReservedPort } from '../http/addresses.ts';
+import { JsonGateway } from '../http/gateway.ts';
+import { upgradeGatewayWebSocket } from '../http/gateway-websocket.ts';
+import { createHandlerErrorCallback } from './handler-errors.ts';
 import { HealthPages } from '../http/health.ts';
-import { clientRoutes, metricsRoutes, type RoutesOptions, mayUpgrade } from '../http/routes.ts';
-import { RequestLog } from '../observe/request-log.ts';
-import { type ServerMetrics, type ProcessFigures } from '../observe/server-metrics.ts';
+import { createClientHttpHandler, createMetricsHttpHandler, type HttpRoutesOptions, mayUpgradeToWebSocket } from '../http/routes.ts';
+import { SlowRequestLog } from '../observe/request-log.ts';
+import { type ServerMetrics, type ProcessMetricsSource } from '../observe/server-metrics.ts';
 import type { RevisionTimes } from '../observe/revision-times.ts';
 import type { AuditLog } from '../observe/audit-log.ts';
-import type { WireObserver } from '../../wire/observer.ts';
+import type { GrpcCallObserver } from '../../wire/observer.ts';
 import type { Tracing } from '../observe/tracing.ts';
 
 /**
  * Open calls have this time, ms, plus twice the election timeout, when the member stops: as long as
  * a request may take, as in etcd.
  */
-const requestMs = 5000;
+const drainBaseMs = 5000;
 /** Time for clients to read the end of their streams and to disconnect, ms. */
 const graceMs = 2000;
 /** A connection to a peer port that has no request for this long is closed, ms, as in etcd. */
 const peerIdleMs = 5000;
 /** Clients that may wait at a port although other ports have used up the limit: as many as it takes once it is served. */
-const ownWaitingClients = 8;
+const reservedWaitingClients = 8;
 /** A port for metrics often has no authentication, and must not take all connections from clients. */
 const metricsShare = 1 / 4;
 
 /** The descriptors of one process: the connections of all its members, and how many members listen. */
-interface ProcessShare extends SharedConnections {
+interface ProcessConnections extends SharedConnectionCount {
   members: number;
 }
 
-const processShares = new WeakMap<ProcessFigures | ServerConfig, ProcessShare>();
+const connectionsByProcess = new WeakMap<ProcessMetricsSource | ServerConfig, ProcessConnections>();
 
 /** The count that all ports of a process share. A member that knows nothing about its process has its own. */
-function connectionsOf(config: ServerConfig, figures: ProcessFigures | undefined): ProcessShare {
-  const shared = processShares.get(figures ?? config) ?? { open: 0, members: 0 };
-  processShares.set(figures ?? config, shared);
+function processConnections(config: ServerConfig, figures: ProcessMetricsSource | undefined): ProcessConnections {
+  const shared = connectionsByProcess.get(figures ?? config) ?? { open: 0, members: 0 };
+  connectionsByProcess.set(figures ?? config, shared);
   return shared;
 }
 
 /** Registers a member. The reserve covers the files of one; those of further ones count as connections. */
-function addMember(shared: ProcessShare, undo: Undo): void {
-  if (++shared.members > 1) shared.open += furtherMemberDescriptors;
+function addMember(shared: ProcessConnections, undo: CleanupStack): void {
+  if (++shared.members > 1) shared.open += fdsPerExtraMember;
   undo.push(() => {
-    if (shared.members-- > 1) shared.open -= furtherMemberDescriptors;
+    if (shared.members-- > 1) shared.open -= fdsPerExtraMember;
   });
 }
 
-export interface Ports {
+export interface MemberPorts {
   readonly client: readonly ReservedPort[];
   readonly http: readonly ReservedPort[];
   readonly peer: readonly ReservedPort[];
@@ -78,29 +78,29 @@ export interface Ports {
 }
 
 /** For a member that is only called inside the process. */
-export const noPorts: Ports = { client: [], http: [], peer: [], metrics: [], console: [] };
+export const emptyMemberPorts: MemberPorts = { client: [], http: [], peer: [], metrics: [], console: [] };
 
 /** Binds the ports before any data is changed: if one is in use, no data directory is created. */
-export async function reservePorts(config: ServerConfig, log: Log, undo: Undo, figures?: ProcessFigures): Promise<Ports> {
-  const shared = connectionsOf(config, figures);
+export async function reservePorts(config: ServerConfig, log: Log, undo: CleanupStack, figures?: ProcessMetricsSource): Promise<MemberPorts> {
+  const shared = processConnections(config, figures);
   if (figures !== undefined) addMember(shared, undo);
   // Clients that wait for the member to be ready must leave it the descriptors to reach its peers.
-  const room = { shared, sharedMax: wireLimits(config, figures).connectionsMax };
-  const reserve = async (urls: readonly string[], own = ownWaitingClients): Promise<ReservedPort[]> => {
+  const room = { shared, sharedMax: wireLimitsFromConfig(config, figures).connectionsMax };
+  const reserve = async (urls: readonly string[], own = reservedWaitingClients): Promise<ReservedPort[]> => {
     const ports: ReservedPort[] = [];
     const listed = new Set(urls);
     for (const url of listed) {
-      if (listed.has(secureTwin(url))) continue;
+      if (listed.has(toTlsUrl(url))) continue;
       const port = await ReservedPort.reserve(url);
       port.room = { ...room, own };
-      port.plainToo = isSecureUrl(url) && [...listed].some((u) => secureTwin(u) === url);
+      port.plainToo = isSecureUrl(url) && [...listed].some((u) => toTlsUrl(u) === url);
       undo.push(() => port.close());
       ports.push(port);
     }
     return ports;
   };
   log.info('configuring peer listeners', { 'listen-peer-urls': config.listenPeerUrls });
-  const peer = await reserve(config.listenPeerUrls, ownPeerConnections);
+  const peer = await reserve(config.listenPeerUrls, reservedPeerConnections);
   log.info('configuring client listeners', { 'listen-client-urls': config.listenClientUrls });
   const client = await reserve(config.listenClientUrls);
   const http = await reserve(config.listenClientHttpUrls);
@@ -110,11 +110,11 @@ export async function reservePorts(config: ServerConfig, log: Log, undo: Undo, f
 }
 
 /** The TLS URL with the same address; empty if the URL already uses TLS. */
-function secureTwin(url: string): string {
+function toTlsUrl(url: string): string {
   return isSecureUrl(url) || url.endsWith(':0') ? '' : url.replace(/^(http|unix):/, '$1s:');
 }
 
-export interface Front {
+export interface ClientServer {
   /**
    * Refuses new calls, and sends clients to other members; resolves when all accepted calls are
    * answered.
@@ -129,7 +129,7 @@ export interface Front {
 }
 
 /** Opens the certificates for clients; undefined when no URL uses TLS. */
-export async function openTls(config: ServerConfig, log: Log): Promise<TlsFiles | undefined> {
+export async function openClientTls(config: ServerConfig, log: Log): Promise<TlsFiles | undefined> {
   const { auto } = config.clientTls;
   if (
     !auto &&
@@ -138,8 +138,8 @@ export async function openTls(config: ServerConfig, log: Log): Promise<TlsFiles 
     )
   )
     return undefined;
-  const { clientTls } = await import('./tls-sides.ts');
-  return clientTls(config, log);
+  const { loadClientTlsFiles } = await import('./tls-sides.ts');
+  return loadClientTlsFiles(config, log);
 }
 
 /**
@@ -148,14 +148,14 @@ export async function openTls(config: ServerConfig, log: Log): Promise<TlsFiles 
 export async function openPeerTls(config: ServerConfig, log: Log): Promise<TlsFiles | undefined> {
   const { certFile, keyFile, auto } = config.peerTls;
   if (certFile === '' && keyFile === '' && !auto) return undefined;
-  const { peerTls } = await import('./tls-sides.ts');
-  return peerTls(config, log);
+  const { loadPeerTlsFiles } = await import('./tls-sides.ts');
+  return loadPeerTlsFiles(config, log);
 }
 
-export interface FrontParts {
+export interface ClientServerOptions {
   readonly options: ServerOptions;
   readonly member: Member;
-  readonly table: HandlerTable;
+  readonly table: GrpcHandlerTable;
   readonly metrics: ServerMetrics;
   readonly tls: TlsFiles | undefined;
   readonly tracing: Tracing | undefined;
@@ -163,13 +163,13 @@ export interface FrontParts {
   readonly times: RevisionTimes;
 }
 
-export async function openFront(parts: FrontParts): Promise<Front> {
+export async function openClientServer(parts: ClientServerOptions): Promise<ClientServer> {
   const { options, member, table, metrics, tls, tracing, audit, times } = parts;
   const { config, clock, log } = options;
   // Loaded only by members that listen.
-  const onHandlerError = handlerErrors(log, options.onFatal);
-  const [{ GrpcServer }, { Listener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
-  const requestLog = new RequestLog(metrics.observer(), {
+  const onHandlerError = createHandlerErrorCallback(log, options.onFatal);
+  const [{ GrpcServer }, { ClientListener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
+  const requestLog = new SlowRequestLog(metrics.observer(), {
     log,
     clock,
     slowMs: config.warningUnaryRequestMs,
@@ -179,7 +179,7 @@ export async function openFront(parts: FrontParts): Promise<Front> {
     onSlowRead: () => member.slowApplies++,
   });
   const observer = audit === undefined ? requestLog : audit.over(requestLog);
-  const limits = wireLimits(config, options.figures);
+  const limits = wireLimitsFromConfig(config, options.figures);
   const grpc = new GrpcServer({
     table,
     limits,
@@ -189,29 +189,29 @@ export async function openFront(parts: FrontParts): Promise<Front> {
     onWorked: (ms) => options.runtimeFigures?.turns.note('requests', ms),
     onHandlerError,
   });
-  const noGrpc = new GrpcServer({ table: new HandlerTable(), limits, clock, onHandlerError });
+  const noGrpc = new GrpcServer({ table: new GrpcHandlerTable(), limits, clock, onHandlerError });
   let state: 'starting' | 'serving' | 'draining' = 'starting';
   const servesClients = (): boolean => state === 'serving' && !member.stopped;
-  const { routes, upgrade } = await pages({ options, member, table, metrics, observer, tracing, onHandlerError, times, servesClients });
+  const { routes, upgrade } = await createHttpRoutes({ options, member, table, metrics, observer, tracing, onHandlerError, times, servesClients });
   // Metrics ports check that a client's certificate matches its address, as in etcd; client ports
   // do not.
   const nameLookup =
     tls === undefined || config.clientTls.skipClientSanVerification
       ? undefined
-      : (await import('../peer/resolve.ts')).peerLookup(() => clock.mono());
+      : (await import('../peer/resolve.ts')).createPeerDnsLookup(() => clock.mono());
   const secured = (port: ReservedPort): { readonly tls: ListenerTls | undefined; readonly plainToo: boolean } => ({
     tls: isSecureUrl(port.url) ? tls?.listenerTls() : undefined,
     plainToo: port.plainToo,
   });
   const securedMetrics = (port: ReservedPort): ListenerTls | undefined =>
     isSecureUrl(port.url) ? tls?.listenerTls(nameLookup) : undefined;
-  const http = clientRoutes(routes);
+  const http = createClientHttpHandler(routes);
   const grpcOnly = config.listenClientHttpUrls.length > 0;
   const http1Only = true;
-  const settleMs = requestMs + 2 * config.electionMs;
-  const listeners: Listener[] = [];
-  const common = { log, shared: connectionsOf(config, options.figures) };
-  const serveFront = (port: ReservedPort, listener: Listener): (() => Promise<void>) => {
+  const settleMs = drainBaseMs + 2 * config.electionMs;
+  const listeners: ClientListener[] = [];
+  const common = { log, shared: processConnections(config, options.figures) };
+  const serveFront = (port: ReservedPort, listener: ClientListener): (() => Promise<void>) => {
     if (state === 'starting') state = 'serving';
     listeners.push(listener);
     return serve(port, listener, graceMs);
@@ -224,17 +224,17 @@ export async function openFront(parts: FrontParts): Promise<Front> {
     dropConnections() {
       for (const listener of listeners) listener.dropConnections();
     },
-    serveClients: (port) => serveFront(port, new Listener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
+    serveClients: (port) => serveFront(port, new ClientListener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
     // With TLS, a client may use HTTP/2, as in etcd.
     serveHttp: (port) =>
-      serveFront(port, new Listener({ ...common, grpc: noGrpc, http, upgrade, http1Only: !isSecureUrl(port.url), ...secured(port) })),
+      serveFront(port, new ClientListener({ ...common, grpc: noGrpc, http, upgrade, http1Only: !isSecureUrl(port.url), ...secured(port) })),
     serveMetrics: (port) =>
       serve(
         port,
-        new Listener({
+        new ClientListener({
           ...common,
           grpc: noGrpc,
-          http: metricsRoutes(routes),
+          http: createMetricsHttpHandler(routes),
           shareMax: metricsShare,
           http1Only,
           tls: securedMetrics(port),
@@ -246,17 +246,17 @@ export async function openFront(parts: FrontParts): Promise<Front> {
     serveConsole: (port, { handle, upgrade: toSocket }) =>
       serve(
         port,
-        new Listener({ ...common, grpc: noGrpc, http: handle, upgrade: toSocket, http1Only: !isSecureUrl(port.url), ...secured(port) }),
+        new ClientListener({ ...common, grpc: noGrpc, http: handle, upgrade: toSocket, http1Only: !isSecureUrl(port.url), ...secured(port) }),
         0,
       ),
   };
 }
 
 /** Share of V8's maximum heap that lists in JSON may use while they are sent. */
-const heldShare = 0.25;
+const jsonHeapShare = 0.25;
 
-interface PageParts extends Omit<FrontParts, 'tls' | 'audit'> {
-  readonly observer: WireObserver;
+interface PageParts extends Omit<ClientServerOptions, 'tls' | 'audit'> {
+  readonly observer: GrpcCallObserver;
   readonly servesClients: () => boolean;
   readonly onHandlerError: (error: unknown) => void;
 }
@@ -265,15 +265,15 @@ interface PageParts extends Omit<FrontParts, 'tls' | 'audit'> {
  * The parts that are served by HTTP: health, metrics, profiles, and gRPC as JSON, also over
  * WebSocket.
  */
-async function pages(parts: PageParts): Promise<{ readonly routes: RoutesOptions; readonly upgrade: UpgradeHandler | undefined }> {
+async function createHttpRoutes(parts: PageParts): Promise<{ readonly routes: HttpRoutesOptions; readonly upgrade: UpgradeHandler | undefined }> {
   const { options, member, table, metrics, observer, tracing, onHandlerError, times } = parts;
   const { config, clock, log, runtime } = options;
   const gateway = config.enableGrpcGateway
-    ? new Gateway({
+    ? new JsonGateway({
         table,
         clock,
-        requestBytesMax: wireLimits(config).recvMessageBytesMax,
-        heldBytesMax: (options.runtimeFigures?.heap().limit ?? Infinity) * heldShare,
+        requestBytesMax: wireLimitsFromConfig(config).recvMessageBytesMax,
+        heldBytesMax: (options.runtimeFigures?.heap().limit ?? Infinity) * jsonHeapShare,
         observer,
         tracer: tracing?.tracer,
         onHandlerError,
@@ -283,19 +283,19 @@ async function pages(parts: PageParts): Promise<{ readonly routes: RoutesOptions
     gateway === undefined
       ? undefined
       : (request, socket, head) => {
-          if (mayUpgrade(request, { cors: config.cors, hostWhitelist: config.hostWhitelist, log }))
-            upgradeGateway(gateway, request, socket, head);
+          if (mayUpgradeToWebSocket(request, { cors: config.cors, hostWhitelist: config.hostWhitelist, log }))
+            upgradeGatewayWebSocket(gateway, request, socket, head);
           else socket.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n');
         };
   const debugs = config.enablePprof || config.logLevel === 'debug';
   const profiles =
     !debugs || options.logLevel === undefined
       ? undefined
-      : (await import('../http/profiles.ts')).profiles({ argv: runtime.argv, log: options.logLevel });
-  const routes: RoutesOptions = {
+      : (await import('../http/profiles.ts')).createPprofHandler({ argv: runtime.argv, log: options.logLevel });
+  const routes: HttpRoutesOptions = {
     member,
     gateway: gateway === undefined ? undefined : (request, response) => gateway.handle(request, response),
-    serverVersion,
+    serverVersion: etcdServerVersion,
     health: new HealthPages(member, log, metrics.health, parts.servesClients),
     metrics: () => metrics.text(),
     log,
@@ -309,81 +309,81 @@ async function pages(parts: PageParts): Promise<{ readonly routes: RoutesOptions
   return { routes, upgrade };
 }
 
-function serve(port: ReservedPort, listener: Listener, grace: number): () => Promise<void> {
+function serve(port: ReservedPort, listener: ClientListener, grace: number): () => Promise<void> {
   listener.serve(port);
   return () => listener.close(grace);
 }
 
 /** Opens the client ports. */
-export function serveClients(front: Front, ports: Ports, log: Log, undo: Undo): void {
+export function serveClients(front: ClientServer, ports: MemberPorts, log: Log, undo: CleanupStack): void {
   const insecurely = 'serving client traffic insecurely; this is strongly discouraged!';
   const serving = (port: ReservedPort): string => (isSecureUrl(port.url) ? 'serving client traffic securely' : insecurely);
   for (const port of ports.client) {
     log.info('ready to serve client requests');
-    undo.push(closeLogged(log, port, front.serveClients(port)));
-    if (port.plainToo) log.info(insecurely, { traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http', address: addressText(port.url) });
-    log.info(serving(port), { traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http', address: addressText(port.url) });
+    undo.push(withCloseLogging(log, port, front.serveClients(port)));
+    if (port.plainToo) log.info(insecurely, { traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http', address: formatListenAddress(port.url) });
+    log.info(serving(port), { traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http', address: formatListenAddress(port.url) });
   }
   for (const port of ports.http) {
     log.info('ready to serve client requests');
     undo.push(front.serveHttp(port));
-    log.info(serving(port), { traffic: 'http', address: addressText(port.url) });
+    log.info(serving(port), { traffic: 'http', address: formatListenAddress(port.url) });
   }
 }
 
 /** Wraps `close` with etcd's log lines. */
-function closeLogged(log: Log, port: ReservedPort, close: () => Promise<void>): () => Promise<void> {
+function withCloseLogging(log: Log, port: ReservedPort, close: () => Promise<void>): () => Promise<void> {
   const secure = isSecureUrl(port.url) ? 'secure' : 'insecure';
   return async () => {
-    log.info(`stopping ${secure} grpc server`, { address: addressText(port.url) });
+    log.info(`stopping ${secure} grpc server`, { address: formatListenAddress(port.url) });
     await close();
-    log.info(`stopped ${secure} grpc server`, { address: addressText(port.url) });
+    log.info(`stopped ${secure} grpc server`, { address: formatListenAddress(port.url) });
   };
 }
 
 /** Serves a peer port; returns a function that stops it. */
-export async function openPeerDoor(
+export async function openPeerServer(
   options: ServerOptions,
   tls: TlsFiles | undefined,
   handler: HttpHandler,
 ): Promise<(port: ReservedPort) => () => Promise<void>> {
   const { config, clock, log } = options;
-  const [{ GrpcServer }, { Listener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
-  const grpc = new GrpcServer({ table: new HandlerTable(), limits: wireLimits(config, options.figures), clock });
+  const [{ GrpcServer }, { ClientListener }] = await Promise.all([import('../../wire/server-call.ts'), import('../../wire/listener.ts')]);
+  const grpc = new GrpcServer({ table: new GrpcHandlerTable(), limits: wireLimitsFromConfig(config, options.figures), clock });
   // With few descriptors, peers and clients count together, so that the log can still open its files.
-  const shared = isPlenty(options.figures?.maxFds() ?? 0) ? { open: 0 } : connectionsOf(config, options.figures);
-  const common = { grpc, log, shared, ownConnections: ownPeerConnections, idleMs: peerIdleMs };
+  const shared = hasAmpleFileDescriptors(options.figures?.maxFds() ?? 0) ? { open: 0 } : processConnections(config, options.figures);
+  const common = { grpc, log, shared, ownConnections: reservedPeerConnections, idleMs: peerIdleMs };
   const lookup =
     tls === undefined || config.peerTls.skipClientSanVerification
       ? undefined
-      : (await import('../peer/resolve.ts')).peerLookup(() => clock.mono());
+      : (await import('../peer/resolve.ts')).createPeerDnsLookup(() => clock.mono());
   return (port) => {
     const secured = isSecureUrl(port.url) ? tls?.listenerTls(lookup) : undefined;
     return serve(
       port,
-      new Listener({ ...common, http: handler, http1Only: true, endpoint: 'peer', tls: secured, plainToo: port.plainToo }),
+      new ClientListener({ ...common, http: handler, http1Only: true, endpoint: 'peer', tls: secured, plainToo: port.plainToo }),
       0,
     );
   };
 }
 
 /** Answers other members until this one has read its data. */
-export function stillStarting(backend: Pick<Backend, 'entries'>): HttpHandler {
-  const hasServed = membersIn(backend).some((m) => m.clientUrls.length > 0);
-  return (_request, response) => respond(response, 503, plainText, hasServed ? startingText : startingEmptyText);
+export function startupPeerHandler(backend: Pick<Backend, 'entries'>): HttpHandler {
+  const hasServed = readStoredMembers(backend).some((m) => m.clientUrls.length > 0);
+  return (_request, response) => sendHttpResponse(response, 503, plainTextContentType, hasServed ? peerStartingMessage : peerStartingEmptyMessage);
 }
 
 /** The limits for clients, according to the member's flags. */
-export function wireLimits(config: ServerConfig, figures?: ProcessFigures): WireLimits {
+export function wireLimitsFromConfig(config: ServerConfig, figures?: ProcessMetricsSource): WireLimits {
   const descriptors = figures?.maxFds() ?? 0;
   return {
-    ...limitsAsked({
+    ...wireLimitsFromFlags({
       concurrentStreams: config.maxConcurrentStreams,
       keepaliveMinMs: config.grpcKeepaliveMinMs,
       keepaliveIntervalMs: config.grpcKeepaliveIntervalMs,
       keepaliveTimeoutMs: config.grpcKeepaliveTimeoutMs,
     }),
-    connectionsMax: connectionsBeside(config.listenPeerUrls.length, descriptors),
+    connectionsMax: clientLimitWithPeerPorts(config.listenPeerUrls.length, descriptors),
     recvMessageBytesMax: config.maxRequestBytes + 512 * 1024,
   };
 }

@@ -2,27 +2,27 @@
  * Assembles the member from the recovered raft state, the replicated state in the store, and the
  * connections to other members.
  */
-import { serverVersion } from '../../base/version.ts';
+import { etcdServerVersion } from '../../base/version.ts';
 import { RawNode } from '../../raft/raw-node.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { Bootstrapped } from '../bootstrap/bootstrap.ts';
-import { type DataPaths, DataRefused } from '../bootstrap/data-dir.ts';
-import { isOfLoneStart, leftUnwritten } from '../bootstrap/left-unwritten.ts';
+import type { BootstrapResult } from '../bootstrap/bootstrap.ts';
+import { type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
+import { isForcedStartEntry, findRejoinableMembers } from '../bootstrap/left-unwritten.ts';
 import { Member } from '../consensus/member.ts';
-import { nullTransport, type PeerTransport } from '../consensus/peer-transport.ts';
-import { membersIn } from '../membership/conf-state.ts';
-import { forcedOutAhead, forcedOutBy } from '../membership/forced-out.ts';
+import { nullPeerTransport, type PeerTransport } from '../consensus/peer-transport.ts';
+import { readStoredMembers } from '../membership/conf-state.ts';
+import { unappliedForcedRemovals, readForceRemovedMembers } from '../membership/forced-out.ts';
 import type { RevisionTimes } from '../observe/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type * as PeerRoom from '../peer/peer-side.ts';
 import type { ServerOptions } from '../server.ts';
 import type { CurrentStore } from './current-store.ts';
-import { completeIndex } from './complete-index.ts';
+import { ensureReceivedStoreIndex } from './complete-index.ts';
 import type { openPeerTls } from './listeners.ts';
-import { durableLog, snapshotFiles } from './raft-files.ts';
-import { openState } from './replicated-state.ts';
-import { compareData, LacksData } from './restored-data.ts';
-import type { Undo } from './undo.ts';
+import { durableLogFromWal, createSnapshotFiles } from './raft-files.ts';
+import { openReplicatedState } from './replicated-state.ts';
+import { verifyDataMatchesPeers, MissingRestoredDataError } from './restored-data.ts';
+import type { CleanupStack } from './undo.ts';
 
 /** etcd's raft settings. */
 const maxSizePerMsgBytes = 1 << 20;
@@ -33,38 +33,38 @@ const maxInflightMsgs = 512;
  */
 const maxCommittedBytes = 64 << 20;
 
-export interface MemberParts {
+export interface MemberAssemblyOptions {
   readonly server: ServerOptions;
   readonly metrics: ServerMetrics;
-  readonly paths: DataPaths;
+  readonly paths: DataDirPaths;
   readonly store: CurrentStore;
   readonly times: RevisionTimes;
-  readonly state: Bootstrapped;
+  readonly state: BootstrapResult;
   /** The module for talking to peers; undefined for a member that does not listen. */
   readonly peers: typeof PeerRoom | undefined;
   readonly peerTls: Awaited<ReturnType<typeof openPeerTls>>;
   readonly onFatal: (error: Error) => void;
-  /** Called when the member has been removed from the cluster; `forcedBy` as in `RemovalNotices`. */
+  /** Called when the member has been removed from the cluster; `forcedBy` as in `RemovalNoticeHandler`. */
   readonly onRemoved: (forcedBy?: MemberId) => void;
 }
 
-export interface MadeMember {
+export interface AssembledMember {
   readonly member: Member;
   readonly raft: RawNode;
   readonly transport: PeerTransport;
   /** Answers the other members. */
-  readonly side: PeerRoom.PeerSide | undefined;
+  readonly side: PeerRoom.PeerNetwork | undefined;
 }
 
-export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
+export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack): AssembledMember {
   const { server, metrics, store, times, state, onFatal, onRemoved } = parts;
   const { config, clock, random, log } = server;
   const turns = server.runtimeFigures?.turns;
   const { memberId, clusterId, wal, snapshotter, backend } = state;
-  const raft = makeRaft(server, state);
-  const replicated = openState({ server, store, backend, memberId, clusterId }, undo);
+  const raft = createRaftNode(server, state);
+  const replicated = openReplicatedState({ server, store, backend, memberId, clusterId }, undo);
   const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
-  cluster.forceOut(forcedOutAhead(forcedOutBy(server.disk, parts.paths.memberDir, log), state.raftInitial));
+  cluster.forceOut(unappliedForcedRemovals(readForceRemovedMembers(server.disk, parts.paths.memberDir, log), state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
   // The file of times may be left from data that was replaced. No leader has written to a new or
@@ -77,14 +77,14 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
   snapshotter.releaseDatabases(Infinity);
   const side = makePeerSide(parts);
   undo.push(() => side?.close());
-  const transport = server.transport ?? side?.transport ?? nullTransport;
+  const transport = server.transport ?? side?.transport ?? nullPeerTransport;
   // A member that joins gets everything from the others.
-  const isCompared = transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !servedBefore(store, memberId);
+  const isCompared = transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !hasServedBefore(store, memberId);
   // A restored member begins with a snapshot, and may have taken further ones while it was refused.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
     config,
-    serverVersion,
+    serverVersion: etcdServerVersion,
     memberId,
     clusterId,
     clock: turns?.measured(clock, 'member') ?? clock,
@@ -92,15 +92,15 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
     random,
     log,
     raft,
-    durableLog: durableLog(wal, raft, onFatal),
-    snapshots: snapshotFiles(snapshotter, metrics, clock, onFatal),
+    durableLog: durableLogFromWal(wal, raft, onFatal),
+    snapshots: createSnapshotFiles(snapshotter, metrics, clock, onFatal),
     transport,
     snapshotIndex: state.snapshotIndex,
     remotes: state.remotes,
     logCutEntries: server.sizes?.logCutEntries,
     prefersLog: server.sizes?.prefersLog,
     // After a rescue, later starts read in the log where the others were, and that nothing was written.
-    keepsLog: leftUnwritten(entries).length > 0 ? (entry) => entry.Index <= lastIndex || isOfLoneStart(entry) : undefined,
+    keepsLog: findRejoinableMembers(entries).length > 0 ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry) : undefined,
     newestIdMs: times.newestIdMs,
     backend,
     kv,
@@ -127,9 +127,9 @@ export function makeMember(parts: MemberParts, undo: Undo): MadeMember {
     onRemoved,
     beforePublishing: isCompared
       ? (done) =>
-          void compareData({ member, clock, transport, restoredRev }).then(done, (error: Error) => {
+          void verifyDataMatchesPeers({ member, clock, transport, restoredRev }).then(done, (error: Error) => {
             // While the members that have the data are away, others that lack it would elect a leader.
-            if (error instanceof LacksData) wal.lacksStore(error.message);
+            if (error instanceof MissingRestoredDataError) wal.markStoreDataMissing(error.message);
             onFatal(error);
           })
       : undefined,
@@ -156,12 +156,12 @@ function makePeerSide({
   peerTls,
   onFatal,
   onRemoved,
-}: MemberParts): PeerRoom.PeerSide | undefined {
+}: MemberAssemblyOptions): PeerRoom.PeerNetwork | undefined {
   const { config, clock, log, disk } = server;
   const { memberId, clusterId, snapshotter, wal, raftInitial } = state;
-  const isNew = metNoLeader(raftInitial, memberId);
-  const hasServed = servedBefore(store, memberId);
-  return peers?.peerSide({
+  const isNew = hasNeverSeenLeader(raftInitial, memberId);
+  const hasServed = hasServedBefore(store, memberId);
+  return peers?.createPeerNetwork({
     config,
     clock,
     log,
@@ -169,7 +169,7 @@ function makePeerSide({
     registry: metrics.registry,
     memberId,
     clusterId,
-    serverVersion,
+    serverVersion: etcdServerVersion,
     memberDir: paths.memberDir,
     snapDir: paths.snapDir,
     databasePath: (index) => snapshotter.databasePath(index),
@@ -177,12 +177,12 @@ function makePeerSide({
     tls: peerTls,
     times: () => times.table,
     timesFrom: (revision) => times.encoded(revision),
-    buildIndex: (dir) => completeIndex(dir, server),
+    buildIndex: (dir) => ensureReceivedStoreIndex(dir, server),
     onRemoved,
     meeting: isNew
-      ? { isNew, onRefused: () => onFatal(wal.lostAll()) }
+      ? { isNew, onRefused: () => onFatal(wal.markAllEntriesLost()) }
       : hasServed
-        ? { isNew, onRefused: () => onFatal(foundedAgain(paths)) }
+        ? { isNew, onRefused: () => onFatal(rebootstrappedError(paths)) }
         : undefined,
   });
 }
@@ -192,25 +192,25 @@ function makePeerSide({
  * term 1; those of leaders have later ones. With `--pre-vote=false`, such a member raises its own term
  * while it is alone, and has voted for nobody but itself.
  */
-export function metNoLeader({ hardState, entries, snapshotTerm }: Bootstrapped['raftInitial'], memberId: MemberId): boolean {
+export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: BootstrapResult['raftInitial'], memberId: MemberId): boolean {
   const lastTerm = entries.at(-1)?.Term ?? snapshotTerm;
   return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
 }
 
-function servedBefore({ backend }: CurrentStore, memberId: MemberId): boolean {
-  return membersIn(backend).some((m) => m.id === memberId && m.clientUrls.length > 0);
+function hasServedBefore({ backend }: CurrentStore, memberId: MemberId): boolean {
+  return readStoredMembers(backend).some((m) => m.id === memberId && m.clientUrls.length > 0);
 }
 
 /** The error of a member with data when the leader of its cluster has never heard of it. */
-function foundedAgain({ dataDir }: DataPaths): DataRefused {
-  return new DataRefused(
+function rebootstrappedError({ dataDir }: DataDirPaths): UnusableDataError {
+  return new UnusableDataError(
     `the other members have founded this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or with those of a backup. ` +
       'Nothing was changed here, and this may be the only copy of the former data. To go on with it, stop the others and see: ' +
       `tsetcd cluster rescue ${dataDir} --dry-run. To go on with theirs, keep this directory, and start this member with an empty one`,
   );
 }
 
-function makeRaft({ config, random, log, sizes }: ServerOptions, { memberId, raftInitial }: Bootstrapped): RawNode {
+function createRaftNode({ config, random, log, sizes }: ServerOptions, { memberId, raftInitial }: BootstrapResult): RawNode {
   return new RawNode({
     id: memberId,
     electionTicks: Math.floor(config.electionMs / config.heartbeatMs),

@@ -7,14 +7,14 @@
 import type { Timer } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
 import { hasCheckpoint } from '../../store/revlog/checkpoint.ts';
-import type { IndexReceivedOptions } from './index-received.ts';
+import type { IndexReceivedStoreOptions } from './index-received.ts';
 
 /** Smallest log, in bytes, for which a thread is worthwhile: about a second of work. */
-export const largeLogBytes = 64 * 1024 * 1024;
+export const threadedIndexLogBytesMin = 64 * 1024 * 1024;
 /** Interval between calls of `onLongStart`, ms. */
-const longStartMs = 20_000;
+const startProgressIntervalMs = 20_000;
 
-export interface MissingIndexOptions extends IndexReceivedOptions {
+export interface MissingIndexOptions extends IndexReceivedStoreOptions {
   /** The store's directory; it may be missing. */
   readonly dir: string;
   /** Called at intervals until the index is built. */
@@ -26,7 +26,7 @@ export async function buildMissingIndex({ disk, clock, log, dir, buildIndex, onL
   let timer: Timer | undefined;
   const tell = (): void => {
     onLongStart?.();
-    timer = clock.after(longStartMs, tell);
+    timer = clock.after(startProgressIntervalMs, tell);
   };
   tell();
   try {
@@ -44,7 +44,7 @@ function isLargeWithoutIndex(disk: Disk, dir: string): boolean {
     if (disk.stat(dir)?.isDirectory !== true || hasCheckpoint(disk, dir)) return false;
     let bytes = 0;
     for (const name of disk.list(dir)) if (name.endsWith('.seg')) bytes += disk.stat(`${dir}/${name}`)?.bytes ?? 0;
-    return bytes > largeLogBytes;
+    return bytes > threadedIndexLogBytesMin;
   } catch (error) {
     if (error instanceof DiskError) return false;
     throw error;

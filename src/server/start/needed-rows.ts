@@ -4,15 +4,15 @@
  * starts.
  */
 import type { MemberId } from '../../raft/types.ts';
-import { serverVersion } from '../../base/version.ts';
-import { CorruptError } from '../../store/backend.ts';
-import { repairStored } from '../../store/revlog/row-repair.ts';
-import type { DataPaths } from '../bootstrap/data-dir.ts';
+import { etcdServerVersion } from '../../base/version.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
+import { repairRowOffline } from '../../store/revlog/row-repair.ts';
+import type { DataDirPaths } from '../bootstrap/data-dir.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { idText } from '../membership/ids.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 import type { PeerDialTls } from '../peer/peer-client.ts';
 import type { ServerOptions } from '../server.ts';
-import { logIdentity } from '../wal/identity.ts';
+import { readWalIdentity } from '../wal/identity.ts';
 
 /** Pause before the members are asked again, ms. */
 const retryMs = 1000;
@@ -25,22 +25,22 @@ const waitMsMax = 5 * 60_000;
  * For how long all members must answer that they have no such row before it counts as lost, ms. One
  * that has just started may still be about to apply it.
  */
-const lostMs = 10_000;
+const lostRowGraceMs = 10_000;
 /** Time between two calls of `onLongStart`, and between two lines in the log, ms. */
-const tellMs = 20_000;
+const reportIntervalMs = 20_000;
 /** Timeout of a request, in addition to two election timeouts, ms. */
 const requestBaseMs = 5000;
 
 /** The start needs data that is damaged here, but that other members have. */
-export class NeededRowsError extends CorruptError {
-  readonly rows: readonly CorruptError[];
+export class StartupRepairError extends StoreCorruptError {
+  readonly rows: readonly StoreCorruptError[];
   readonly members: readonly ClusterMember[];
 
   /** @param name  that of this member */
-  constructor(rows: readonly CorruptError[], members: readonly ClusterMember[], name: string) {
-    const [{ path, offset, what }] = rows as readonly [CorruptError];
+  constructor(rows: readonly StoreCorruptError[], members: readonly ClusterMember[], name: string) {
+    const [{ path, offset, what }] = rows as readonly [StoreCorruptError];
     const own = members.find((m) => m.name === name);
-    const id = own === undefined ? 'ID' : idText(own.id);
+    const id = own === undefined ? 'ID' : formatIdAsHex(own.id);
     const urls = own?.peerUrls.join(',') ?? 'URL';
     const command = `tsetcd cluster replace ${id} --name ${name} --peer-urls ${urls} --endpoints OTHERS`;
     super({
@@ -53,21 +53,21 @@ export class NeededRowsError extends CorruptError {
   }
 }
 
-export interface NeededRowsOptions {
+export interface StartupRepairOptions {
   readonly server: ServerOptions;
-  readonly paths: DataPaths;
+  readonly paths: DataDirPaths;
   readonly tls: PeerDialTls | undefined;
 }
 
 /** Returns false if no member has the rows. The store must not be open. */
-export async function repairNeededRows({ server, paths, tls }: NeededRowsOptions, { rows, members }: NeededRowsError): Promise<boolean> {
+export async function repairStartupRowsFromPeers({ server, paths, tls }: StartupRepairOptions, { rows, members }: StartupRepairError): Promise<boolean> {
   const { disk, clock, config, log } = server;
-  const own = logIdentity(disk, paths.walDir);
+  const own = readWalIdentity(disk, paths.walDir);
   if (own === undefined || rows.some((row) => row.revision === undefined)) return false;
-  const { RowSource } = await import('../peer/row-source.ts');
-  const source = new RowSource({
+  const { PeerRowFetcher } = await import('../peer/row-source.ts');
+  const source = new PeerRowFetcher({
     clock,
-    own: { ...own, memberId: own.memberId as MemberId, serverVersion, peerUrls: () => config.initialAdvertisePeerUrls },
+    own: { ...own, memberId: own.memberId as MemberId, serverVersion: etcdServerVersion, peerUrls: () => config.initialAdvertisePeerUrls },
     members: members.filter((m) => m.id !== own.memberId),
     dialMs: 1000 + config.electionMs,
     timeoutMs: requestBaseMs + 2 * config.electionMs,
@@ -84,13 +84,13 @@ export async function repairNeededRows({ server, paths, tls }: NeededRowsOptions
         if (clock.mono() >= tellAt) {
           log.warn('the start needs a damaged row; fetching it from another member', fields);
           server.onLongStart?.();
-          tellAt = clock.mono() + tellMs;
+          tellAt = clock.mono() + reportIntervalMs;
         }
         const answers = row.revision === undefined ? [] : await source.ask(row.revision);
-        if (answers.some((copy) => copy instanceof Buffer && repairStored(disk, row, copy))) break;
+        if (answers.some((copy) => copy instanceof Buffer && repairRowOffline(disk, row, copy))) break;
         const now = clock.mono();
         if (answers.includes(undefined)) hopeMs = now;
-        if (now - hopeMs >= lostMs || now >= until) {
+        if (now - hopeMs >= lostRowGraceMs || now >= until) {
           log.error('no other member has the damaged row', fields);
           return false;
         }

@@ -1,12 +1,12 @@
 /** Adapts the WAL and snapshot files to the interface of the consensus code. */
 import type { Clock } from '../../base/clock.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
-import type { DurableLog, SnapshotFiles } from '../consensus/durable.ts';
+import type { DurableRaftLog, RaftSnapshotFiles } from '../consensus/durable.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
 
-export function durableLog(wal: WAL, raft: Pick<RaftMachine, 'isLone'>, onFatal: (error: Error) => void): DurableLog {
+export function durableLogFromWal(wal: WAL, raft: Pick<RaftMachine, 'isLone'>, onFatal: (error: Error) => void): DurableRaftLog {
   return {
     save: (entries, hardState, sync, done) => wal.save(entries, hardState, sync, done, raft.isLone),
     saveSnapshot: ({ metadata }, done) =>
@@ -18,12 +18,12 @@ export function durableLog(wal: WAL, raft: Pick<RaftMachine, 'isLone'>, onFatal:
   };
 }
 
-export function snapshotFiles(
+export function createSnapshotFiles(
   snapshotter: Snapshotter,
   metrics: ServerMetrics,
   clock: Clock,
   onFatal: (error: Error) => void,
-): SnapshotFiles {
+): RaftSnapshotFiles {
   return {
     recorded: (index) => snapshotter.recorded(index),
     save(snapshot, done) {

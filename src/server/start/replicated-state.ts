@@ -8,30 +8,30 @@ import { Applier } from '../apply/applier.ts';
 import { BackendQuota } from '../apply/quota.ts';
 import { BucketAuthStore } from '../auth/bucket-auth-store.ts';
 import { Lessor, minLeaseTtl } from '../lease/lessor.ts';
-import { DamagedRows } from '../maintenance/damaged-rows.ts';
-import { Cluster } from '../membership/cluster.ts';
-import { Store } from '../mvcc/store.ts';
+import { CorruptRowHandler } from '../maintenance/damaged-rows.ts';
+import { ClusterMembership } from '../membership/cluster.ts';
+import { WatchableStore } from '../mvcc/store.ts';
 import type { ServerOptions } from '../server.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { CurrentStore } from './current-store.ts';
-import { logQuota } from './start-log.ts';
-import type { Undo } from './undo.ts';
+import { logBackendQuota } from './start-log.ts';
+import type { CleanupStack } from './undo.ts';
 
 /** Interval between checkpoints of a lease, ms. */
 const checkpointIntervalMs = 5 * 60_000;
 
 export interface ReplicatedState {
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
   readonly lessor: Lessor;
   readonly auth: BucketAuthStore;
-  readonly kv: Store;
+  readonly kv: WatchableStore;
   readonly alarms: AlarmStore;
   /** Applies entries to all other parts of this state. */
   readonly applier: Applier;
-  readonly damagedRows: DamagedRows;
+  readonly damagedRows: CorruptRowHandler;
 }
 
-export interface StateOptions {
+export interface ReplicatedStateOptions {
   readonly server: ServerOptions;
   readonly store: CurrentStore;
   readonly backend: Backend;
@@ -39,10 +39,10 @@ export interface StateOptions {
   readonly clusterId: bigint;
 }
 
-export function openState({ server, store, backend, memberId, clusterId }: StateOptions, undo: Undo): ReplicatedState {
+export function openReplicatedState({ server, store, backend, memberId, clusterId }: ReplicatedStateOptions, undo: CleanupStack): ReplicatedState {
   const { config, clock, leaseClock, log } = server;
   const { slot } = store;
-  const cluster = new Cluster(slot, clusterId);
+  const cluster = new ClusterMembership(slot, clusterId);
   const lessor = new Lessor({
     clock: leaseClock === undefined ? clock : { mono: () => leaseClock.mono(), defer: (fn) => clock.defer(fn) },
     backend: slot,
@@ -61,7 +61,7 @@ export function openState({ server, store, backend, memberId, clusterId }: State
   });
   undo.push(() => auth.close());
   if (config.authToken.startsWith('simple')) log.warn('simple token is not cryptographically signed');
-  const damagedRows = new DamagedRows({
+  const damagedRows = new CorruptRowHandler({
     clock,
     log,
     backend: () => slot.current,
@@ -70,7 +70,7 @@ export function openState({ server, store, backend, memberId, clusterId }: State
   });
   undo.push(() => damagedRows.close());
   for (const error of store.damagedAtOpen) damagedRows.met(error);
-  const kv = new Store({
+  const kv = new WatchableStore({
     backend,
     clock: server.runtimeFigures?.turns.measured(clock, 'mvcc') ?? clock,
     log,
@@ -92,7 +92,7 @@ export function openState({ server, store, backend, memberId, clusterId }: State
   if (cluster.version !== undefined)
     log.info('set cluster version from store', { 'cluster-version': cluster.version.split('.', 2).join('.') });
   log.info('kvstore restored', { 'current-rev': kv.currentRev });
-  logQuota(config, log);
+  logBackendQuota(config, log);
   const alarms = new AlarmStore(slot);
   const applier = new Applier({
     kv,

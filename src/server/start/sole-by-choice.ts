@@ -12,74 +12,74 @@
  */
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import type { Bootstrapped } from '../bootstrap/bootstrap.ts';
-import { noteSoleByChoice, soleByChoiceName } from '../bootstrap/sole-note.ts';
-import { idsIn } from '../membership/ids.ts';
-import { textIn } from '../../store/files.ts';
+import type { BootstrapResult } from '../bootstrap/bootstrap.ts';
+import { writeForcedSingleMarker, forcedSingleMarkerFile } from '../bootstrap/sole-note.ts';
+import { parseMemberIdLines } from '../membership/ids.ts';
+import { readFileHeadText } from '../../store/files.ts';
 
 const textBytesMax = 4096;
 
-export interface SoleByChoiceOptions {
+export interface ForcedSingleMemberOptions {
   readonly disk: Disk;
   readonly log: Log;
   readonly memberDir: string;
   /** Whether data that was there is started with `--force-new-cluster`. */
   readonly isForced: boolean;
-  readonly raft: Pick<Bootstrapped['raftInitial'], 'hardState' | 'snapshotTerm'>;
+  readonly raft: Pick<BootstrapResult['raftInitial'], 'hardState' | 'snapshotTerm'>;
 }
 
-export class SoleByChoice {
-  readonly #options: SoleByChoiceOptions;
+export class ForcedSingleMember {
+  readonly #options: ForcedSingleMemberOptions;
   readonly #path: string;
   readonly #isRestored: boolean;
-  readonly #former: Set<string>;
-  #isNoted: boolean;
-  #holds: boolean;
+  readonly #formerMemberIds: Set<string>;
+  #isPersisted: boolean;
+  #isActive: boolean;
 
-  constructor(options: SoleByChoiceOptions) {
+  constructor(options: ForcedSingleMemberOptions) {
     const { disk, memberDir, isForced, raft } = options;
     this.#options = options;
-    this.#path = `${memberDir}/${soleByChoiceName}`;
+    this.#path = `${memberDir}/${forcedSingleMarkerFile}`;
     // Only a restore makes a snapshot of term 1: the first leader of a cluster has a later term.
     this.#isRestored = raft.snapshotTerm === 1;
-    this.#isNoted = disk.stat(this.#path) !== undefined;
-    this.#former = new Set(this.#isNoted ? idsIn(textIn(disk, this.#path, textBytesMax)) : []);
+    this.#isPersisted = disk.stat(this.#path) !== undefined;
+    this.#formerMemberIds = new Set(this.#isPersisted ? parseMemberIdLines(readFileHeadText(disk, this.#path, textBytesMax)) : []);
     // At its first start, a restored member has nothing to lose yet, and stops if others run.
-    this.#holds = this.#isNoted || isForced || (this.#isRestored && raft.hardState.term > 1);
+    this.#isActive = this.#isPersisted || isForced || (this.#isRestored && raft.hardState.term > 1);
   }
 
   get holds(): boolean {
-    return this.#holds;
+    return this.#isActive;
   }
 
   /** Ids of refused members, in hexadecimal. */
   get former(): ReadonlySet<string> {
-    return this.#former;
+    return this.#formerMemberIds;
   }
 
   /** Must be called before the member serves clients as the only one of its cluster. */
   serves(): void {
-    this.#holds ||= this.#isRestored;
-    if (this.#holds && !this.#isNoted) this.#note();
+    this.#isActive ||= this.#isRestored;
+    if (this.#isActive && !this.#isPersisted) this.#persist();
   }
 
   /** Refuses a member of the former cluster from now on. */
   refuse(id: string, urls: string): void {
-    if (this.#former.has(id)) return;
-    this.#former.add(id);
+    if (this.#formerMemberIds.has(id)) return;
+    this.#formerMemberIds.add(id);
     this.#options.log.warn(
       'refusing a member of the former cluster, which runs with its old data: this one was restored or forced to go on alone. ' +
         'Stop that one, and let it join with an empty data directory',
       { 'remote-peer-id': id, 'peer-urls': urls },
     );
-    this.#note();
+    this.#persist();
   }
 
-  #note(): void {
+  #persist(): void {
     const { disk, log, memberDir } = this.#options;
     try {
-      noteSoleByChoice(disk, memberDir, this.#former);
-      this.#isNoted = true;
+      writeForcedSingleMarker(disk, memberDir, this.#formerMemberIds);
+      this.#isPersisted = true;
     } catch (error) {
       log.warn('failed to note that this member is the only one of its cluster by choice', { path: this.#path, error: String(error) });
     }

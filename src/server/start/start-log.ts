@@ -7,9 +7,9 @@ import type { Log, LogFields } from '../../base/log.ts';
 import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { featureGates } from '../config/flag-table.ts';
-import { release, serverVersion } from '../../base/version.ts';
+import { tsetcdVersion, etcdServerVersion } from '../../base/version.ts';
 
-export function logQuota(config: ServerConfig, log: Log): void {
+export function logBackendQuota(config: ServerConfig, log: Log): void {
   const bytes = config.quotaBackendBytes;
   const name = { 'quota-name': 'v3-applier' };
   if (bytes < 0) log.info('disabled backend quota', { ...name, 'quota-size-bytes': bytes });
@@ -37,12 +37,12 @@ function discoveryFields({ discovery }: ServerConfig): LogFields {
   };
 }
 
-export function logStart(options: ServerOptions, initialized: boolean): void {
+export function logServerStart(options: ServerOptions, initialized: boolean): void {
   const { config, log, runtime } = options;
   const cluster = [...config.initialCluster].flatMap(([name, urls]) => urls.map((u) => `${name}=${u}`)).join(',');
   log.info('starting an etcd server', {
-    'etcd-version': serverVersion,
-    'git-sha': `tsetcd ${release}`,
+    'etcd-version': etcdServerVersion,
+    'git-sha': `tsetcd ${tsetcdVersion}`,
     'go-version': runtime.name,
     'go-os': runtime.os,
     'go-arch': runtime.arch,
@@ -99,7 +99,7 @@ export function logStart(options: ServerOptions, initialized: boolean): void {
 }
 
 /** Logs the size of an existing member's store. */
-export function logRecovered(log: Log, { sizeBytes, sizeInUseBytes }: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>): void {
+export function logRecoveredBackend(log: Log, { sizeBytes, sizeInUseBytes }: Pick<Backend, 'sizeBytes' | 'sizeInUseBytes'>): void {
   log.info('recovered v3 backend', {
     'backend-size-bytes': sizeBytes,
     'backend-size': humanBytes(sizeBytes),
@@ -109,10 +109,10 @@ export function logRecovered(log: Log, { sizeBytes, sizeInUseBytes }: Pick<Backe
 }
 
 /** Logs the finished member: its ids and URLs. */
-export function logServing({ config, log }: ServerOptions, { memberId, clusterId, cluster }: MemberFacade): void {
+export function logMemberServing({ config, log }: ServerOptions, { memberId, clusterId, cluster }: MemberFacade): void {
   log.info('starting etcd server', {
     'local-member-id': memberId,
-    'local-server-version': serverVersion,
+    'local-server-version': etcdServerVersion,
     ...(cluster.version === undefined
       ? { 'cluster-version': 'to_be_decided' }
       : { 'cluster-id': clusterId, 'cluster-version': cluster.version }),

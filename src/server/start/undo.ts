@@ -1,2 +1,2 @@
 /** Functions that close what a start has opened; a stop calls them in reverse order. */
-export type Undo = (() => void | Promise<void>)[];
+export type CleanupStack = (() => void | Promise<void>)[];

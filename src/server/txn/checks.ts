@@ -13,24 +13,24 @@ import {
   type TxnRequest,
 } from '../../api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../api/status.ts';
-import { isOpenEnd, latin1 } from '../../base/bytes.ts';
-import { RangeSet } from '../../store/key-ranges.ts';
+import { isUnboundedRangeEnd, bytesToLatin1 } from '../../base/bytes.ts';
+import { KeyRangeSet } from '../../store/key-ranges.ts';
 
-export function checkRange(r: RangeRequest): Status | undefined {
+export function checkRangeRequest(r: RangeRequest): Status | undefined {
   if (r.key.length === 0) return errors.emptyKey;
   // Enum values that the schema has no name for.
   if (r.sortOrder < 0 || r.sortOrder > 2 || r.sortTarget < 0 || r.sortTarget > 4) return errors.invalidSortOption;
   return undefined;
 }
 
-export function checkPut(r: PutRequest): Status | undefined {
+export function checkPutRequest(r: PutRequest): Status | undefined {
   if (r.key.length === 0) return errors.emptyKey;
   if (r.ignoreValue && r.value.length !== 0) return errors.valueProvided;
   if (r.ignoreLease && r.lease !== 0n) return errors.leaseProvided;
   return undefined;
 }
 
-export function checkDeleteRange(r: DeleteRangeRequest): Status | undefined {
+export function checkDeleteRangeRequest(r: DeleteRangeRequest): Status | undefined {
   return r.key.length === 0 ? errors.emptyKey : undefined;
 }
 
@@ -38,7 +38,7 @@ export function checkDeleteRange(r: DeleteRangeRequest): Status | undefined {
  * Checks a transaction: limits, keys and options, keys that are written twice, and requests that
  * would crash a real etcd.
  */
-export function checkTxn(r: TxnRequest, maxTxnOps: number): Status | undefined {
+export function checkTxnRequest(r: TxnRequest, maxTxnOps: number): Status | undefined {
   const bad = checkTxnOps(r, maxTxnOps);
   if (bad !== undefined) return bad;
   if (writtenKeys(r.success) === undefined || writtenKeys(r.failure) === undefined) return errors.duplicateKey;
@@ -49,7 +49,7 @@ export function checkTxn(r: TxnRequest, maxTxnOps: number): Status | undefined {
  * Refuses alarms that would crash a real etcd, now and at every start, when it applies them from
  * the log.
  */
-export function checkAlarm({ action, alarm }: AlarmRequest): Status | undefined {
+export function checkAlarmRequest({ action, alarm }: AlarmRequest): Status | undefined {
   if (action < 0 || action > AlarmRequest_AlarmAction.DEACTIVATE) return errors.unknownAlarmAction;
   if (action === AlarmRequest_AlarmAction.ACTIVATE && (alarm < 0 || alarm > AlarmType.CORRUPT)) return errors.unknownAlarmType;
   return undefined;
@@ -69,9 +69,9 @@ export function isSerializableTxn(r: TxnRequest): boolean {
 }
 
 /** Whether the answer contains no keys, whichever branch is taken. */
-export const returnsNoKeys = (r: TxnRequest): boolean =>
+export const txnReturnsNoKeys = (r: TxnRequest): boolean =>
   [...r.success, ...r.failure].every(({ requestPut, requestDeleteRange, requestTxn }) =>
-    requestTxn !== undefined ? returnsNoKeys(requestTxn) : (requestPut ?? requestDeleteRange)?.prevKv === false,
+    requestTxn !== undefined ? txnReturnsNoKeys(requestTxn) : (requestPut ?? requestDeleteRange)?.prevKv === false,
   );
 
 function isRange(op: RequestOp): boolean {
@@ -98,16 +98,16 @@ function checkTxnOps(r: TxnRequest, maxOps: number): Status | undefined {
 }
 
 function checkOp(op: RequestOp, maxOps: number): Status | undefined {
-  if (op.requestRange !== undefined) return checkRange(op.requestRange);
-  if (op.requestPut !== undefined) return checkPut(op.requestPut);
-  if (op.requestDeleteRange !== undefined) return checkDeleteRange(op.requestDeleteRange);
+  if (op.requestRange !== undefined) return checkRangeRequest(op.requestRange);
+  if (op.requestPut !== undefined) return checkPutRequest(op.requestPut);
+  if (op.requestDeleteRange !== undefined) return checkDeleteRangeRequest(op.requestDeleteRange);
   if (op.requestTxn !== undefined) return checkTxnOps(op.requestTxn, maxOps);
   return errors.keyNotFound;
 }
 
-interface Written {
+interface WriteSet {
   readonly puts: Set<string>;
-  readonly deletes: RangeSet;
+  readonly deletes: KeyRangeSet;
 }
 
 /**
@@ -119,13 +119,13 @@ interface Written {
  * later operations and with this level's puts. The two branches of a nested transaction cannot
  * conflict. An open-ended range `[key, \0)` counts as empty here.
  */
-function writtenKeys(ops: readonly RequestOp[]): Written | undefined {
-  const deletes = new RangeSet();
+function writtenKeys(ops: readonly RequestOp[]): WriteSet | undefined {
+  const deletes = new KeyRangeSet();
   const puts = new Set<string>();
   for (const { requestDeleteRange: d } of ops) {
     if (d === undefined) continue;
-    const key = latin1(d.key);
-    deletes.add(key, d.rangeEnd.length === 0 ? key + '\0' : latin1(d.rangeEnd));
+    const key = bytesToLatin1(d.key);
+    deletes.add(key, d.rangeEnd.length === 0 ? key + '\0' : bytesToLatin1(d.rangeEnd));
   }
   for (const { requestTxn: t } of ops) {
     if (t === undefined) continue;
@@ -146,7 +146,7 @@ function writtenKeys(ops: readonly RequestOp[]): Written | undefined {
   }
   for (const { requestPut: p } of ops) {
     if (p === undefined) continue;
-    const key = latin1(p.key);
+    const key = bytesToLatin1(p.key);
     if (puts.has(key) || deletes.has(key)) return undefined;
     puts.add(key);
   }
@@ -173,19 +173,19 @@ function openDeleteFloor(ops: readonly RequestOp[], floor: string | undefined): 
     const del = op.requestDeleteRange;
     const txn = op.requestTxn;
     if (put !== undefined) {
-      if (floor !== undefined && (put.ignoreValue || put.ignoreLease) && latin1(put.key) >= floor) return null;
+      if (floor !== undefined && (put.ignoreValue || put.ignoreLease) && bytesToLatin1(put.key) >= floor) return null;
     } else if (del !== undefined) {
-      if (isOpenEnd(del.rangeEnd)) floor = lower(floor, latin1(del.key));
+      if (isUnboundedRangeEnd(del.rangeEnd)) floor = minKey(floor, bytesToLatin1(del.key));
     } else if (txn !== undefined) {
       const then = openDeleteFloor(txn.success, floor);
       const otherwise = openDeleteFloor(txn.failure, floor);
       if (then === null || otherwise === null) return null;
-      floor = then === undefined ? otherwise : otherwise === undefined ? then : lower(then, otherwise);
+      floor = then === undefined ? otherwise : otherwise === undefined ? then : minKey(then, otherwise);
     }
   }
   return floor;
 }
 
-function lower(a: string | undefined, b: string): string {
+function minKey(a: string | undefined, b: string): string {
   return a === undefined || b < a ? b : a;
 }

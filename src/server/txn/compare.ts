@@ -1,20 +1,20 @@
 /** Evaluates the compares of a txn. */
 import { Compare_CompareResult, Compare_CompareTarget, type Compare, type TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { compareBytes, emptyBytes, keyAfter } from '../../base/bytes.ts';
-import { type KeyCounts, newestOf, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
-import { storeEnd } from '../../store/key-ranges.ts';
-import { noRow, rowFields, type RowFields } from './row-fields.ts';
-import { keysPerStep, operationsPerStep, type Pace, type Steps } from './steps.ts';
+import { type KeyVersionInfo, latestKeyQuery, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
+import { toStoreRangeEnd } from '../../store/key-ranges.ts';
+import { missingKeyFields, decodeRowFields, type DecodedRowFields } from './row-fields.ts';
+import { keysPerStep, txnOpsPerStep, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
 /** A source for reads: the store, or the open writes of one entry. */
-export interface ReadView {
+export interface TxnReadView {
   range(query: RangeQuery): RangeResult;
   /** Answers most compares from the index alone, without reading the row. */
-  countsOf?(key: Uint8Array): KeyCounts | undefined;
+  countsOf?(key: Uint8Array): KeyVersionInfo | undefined;
 }
 
 /** Number of compares and checks that read the store, for metrics. */
-export interface Tally {
+export interface StoreReadCounter {
   reads: number;
 }
 
@@ -23,64 +23,64 @@ export interface Tally {
  * compares use the state before the txn, so a nested compare does not see the writes of the txn.
  * `tally` counts the evaluated compares.
  */
-export function* takenBranches(
-  view: ReadView,
+export function* chooseTxnBranches(
+  view: TxnReadView,
   txn: TxnRequest,
-  pace: Pace,
+  pace: TimeSliceBudget,
   into: boolean[] = [],
-  tally: Tally = { reads: 0 },
-): Steps<boolean[]> {
+  tally: StoreReadCounter = { reads: 0 },
+): PausableSteps<boolean[]> {
   let succeeded = true;
   let done = 0;
   for (const c of txn.compare) {
-    if (++done % operationsPerStep === 0 && pace.isOver()) yield;
+    if (++done % txnOpsPerStep === 0 && pace.isOver()) yield;
     tally.reads++;
     succeeded = c.rangeEnd.length === 0 ? holdsForKey(view, c) : yield* holdsForRange(view, c, pace);
     if (!succeeded) break;
   }
   into.push(succeeded);
   for (const op of succeeded ? txn.success : txn.failure) {
-    if (op.requestTxn !== undefined) yield* takenBranches(view, op.requestTxn, pace, into, tally);
+    if (op.requestTxn !== undefined) yield* chooseTxnBranches(view, op.requestTxn, pace, into, tally);
   }
   return into;
 }
 
-function holdsForKey(view: ReadView, c: Compare): boolean {
-  const counts = isCount(c.target) ? view.countsOf?.(c.key) : undefined;
-  if (counts !== undefined) return isResult(c, compareCount(c, counts));
-  const row = view.range(newestOf(c.key)).kvs[0];
-  return row === undefined ? holdsForNone(c) : holds(c, rowFields(row));
+function holdsForKey(view: TxnReadView, c: Compare): boolean {
+  const counts = isCounterTarget(c.target) ? view.countsOf?.(c.key) : undefined;
+  if (counts !== undefined) return matchesCompareResult(c, compareCount(c, counts));
+  const row = view.range(latestKeyQuery(c.key)).kvs[0];
+  return row === undefined ? holdsForMissingKey(c) : holdsForRow(c, decodeRowFields(row));
 }
 
 /**
  * A comparison with the value of a missing key is always false, since a request cannot express "no
  * value". Other fields of a missing key are 0.
  */
-function holdsForNone(c: Compare): boolean {
-  return c.target !== Compare_CompareTarget.VALUE && holds(c, noRow);
+function holdsForMissingKey(c: Compare): boolean {
+  return c.target !== Compare_CompareTarget.VALUE && holdsForRow(c, missingKeyFields);
 }
 
 /** Whether the comparison is true for every key of the range at the newest revision. */
-function* holdsForRange(view: ReadView, c: Compare, pace: Pace): Steps<boolean> {
-  const end = storeEnd(c.rangeEnd);
+function* holdsForRange(view: TxnReadView, c: Compare, pace: TimeSliceBudget): PausableSteps<boolean> {
+  const end = toStoreRangeEnd(c.rangeEnd);
   let key = c.key;
   for (;;) {
     const { kvs } = view.range({ key, end, rev: 0, limit: keysPerStep, countOnly: false });
     const last = kvs.at(-1);
-    if (last === undefined) return key !== c.key || holdsForNone(c);
-    for (const kv of kvs) if (!holds(c, rowFields(kv))) return false;
+    if (last === undefined) return key !== c.key || holdsForMissingKey(c);
+    for (const kv of kvs) if (!holdsForRow(c, decodeRowFields(kv))) return false;
     if (kvs.length < keysPerStep) return true;
-    key = keyAfter(rowFields(last).key);
+    key = keyAfter(decodeRowFields(last).key);
     if (pace.isOver()) yield;
   }
 }
 
-function holds(c: Compare, row: RowFields): boolean {
-  return isResult(c, compareField(c, row));
+function holdsForRow(c: Compare, row: DecodedRowFields): boolean {
+  return matchesCompareResult(c, compareField(c, row));
 }
 
 /** Whether the comparison is true if the field is below (< 0), equal to or above the operand. */
-function isResult(c: Compare, order: number): boolean {
+function matchesCompareResult(c: Compare, order: number): boolean {
   switch (c.result) {
     case Compare_CompareResult.EQUAL:
       return order === 0;
@@ -97,11 +97,11 @@ function isResult(c: Compare, order: number): boolean {
   }
 }
 
-function isCount(target: number): boolean {
+function isCounterTarget(target: number): boolean {
   return target === Compare_CompareTarget.VERSION || target === Compare_CompareTarget.CREATE || target === Compare_CompareTarget.MOD;
 }
 
-function compareCount(c: Compare, key: KeyCounts): number {
+function compareCount(c: Compare, key: KeyVersionInfo): number {
   switch (c.target) {
     case Compare_CompareTarget.VERSION:
       return key.version - (c.version ?? 0);
@@ -113,8 +113,8 @@ function compareCount(c: Compare, key: KeyCounts): number {
 }
 
 /** If the operand does not belong to the target, compares with 0 or an empty value. */
-function compareField(c: Compare, row: RowFields): number {
-  if (isCount(c.target)) return compareCount(c, row);
+function compareField(c: Compare, row: DecodedRowFields): number {
+  if (isCounterTarget(c.target)) return compareCount(c, row);
   switch (c.target) {
     case Compare_CompareTarget.VALUE:
       return compareBytes(row.value, c.value ?? emptyBytes);

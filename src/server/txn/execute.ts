@@ -4,21 +4,21 @@
  * order. So a transaction that fails has no effect (G-KV-5, G-KV-8).
  */
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
-import { Writer } from '../../api/proto-io.ts';
+import { ProtoWriter } from '../../api/proto-io.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
-import { must } from '../../base/invariant.ts';
-import { newestOf, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
+import { mustExist } from '../../base/invariant.ts';
+import { latestKeyQuery, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
-import { takenBranches, type ReadView, type Tally } from './compare.ts';
-import { oneKey, storeRange } from '../../store/key-ranges.ts';
-import { rangeAnswer, rangeAnswerSteps, rangeQuery, writeRangeAnswer } from './range.ts';
-import { rowFields } from './row-fields.ts';
-import { keysPerStep, noPause, operationsPerStep, toEnd, type Pace, type Steps } from './steps.ts';
-import { TxnDeletes } from './txn-deletes.ts';
+import { chooseTxnBranches, type TxnReadView, type StoreReadCounter } from './compare.ts';
+import { singleKeyRange, toStoreKeyRange } from '../../store/key-ranges.ts';
+import { buildRangeResponse, buildRangeResponseSteps, toRangeQuery, writeRangeResponse } from './range.ts';
+import { decodeRowFields } from './row-fields.ts';
+import { keysPerStep, unlimitedTimeSlice, txnOpsPerStep, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
+import { TxnDeletedKeys } from './txn-deletes.ts';
 
 /** The state against which a transaction is checked. */
-export interface TxnScope {
+export interface TxnCheckContext {
   /** Revision before the txn. */
   readonly rev: number;
   /** −1 before any compaction. */
@@ -26,7 +26,7 @@ export interface TxnScope {
   hasLease(id: bigint): boolean;
   /**
    * Called at the end of each transaction of the store, with the number of its operations. See
-   * `countsAsTxn`.
+   * `countsInTxnMetric`.
    */
   counted(operations: number): void;
 }
@@ -35,7 +35,7 @@ export interface TxnScope {
  * Whether etcd's metric `etcd_mvcc_txn_total` counts it as a transaction: a single put, delete or
  * read does not count.
  */
-export const countsAsTxn = (operations: number): boolean => operations > 1;
+export const countsInTxnMetric = (operations: number): boolean => operations > 1;
 
 export interface TxnOutcome {
   readonly error: Status | undefined;
@@ -44,26 +44,26 @@ export interface TxnOutcome {
 }
 
 /** Runs a txn that only reads. */
-export function readTxn(view: ReadView, txn: TxnRequest, scope: TxnScope): TxnOutcome {
-  return toEnd(readTxnSteps(view, txn, scope, noPause));
+export function executeReadTxn(view: TxnReadView, txn: TxnRequest, scope: TxnCheckContext): TxnOutcome {
+  return runStepsToCompletion(executeReadTxnSteps(view, txn, scope, unlimitedTimeSlice));
 }
 
-/** Like `readTxn`, over several turns. `view` must show the same revision in each of them. */
-export function readTxnSteps(view: ReadView, txn: TxnRequest, scope: TxnScope, pace: Pace): Steps<TxnOutcome> {
+/** Like `executeReadTxn`, over several turns. `view` must show the same revision in each of them. */
+export function executeReadTxnSteps(view: TxnReadView, txn: TxnRequest, scope: TxnCheckContext, pace: TimeSliceBudget): PausableSteps<TxnOutcome> {
   return txnSteps(view, undefined, txn, scope, pace);
 }
 
 /** Runs a transaction within `write`. If it returns an error, it has written nothing. */
-export function writeTxn(write: WriteTxn, txn: TxnRequest, scope: TxnScope, pace: Pace): Steps<TxnOutcome> {
+export function executeWriteTxn(write: WriteTxn, txn: TxnRequest, scope: TxnCheckContext, pace: TimeSliceBudget): PausableSteps<TxnOutcome> {
   return txnSteps(write, write, txn, scope, pace);
 }
 
-function* txnSteps(view: ReadView, write: WriteTxn | undefined, txn: TxnRequest, scope: TxnScope, pace: Pace): Steps<TxnOutcome> {
+function* txnSteps(view: TxnReadView, write: WriteTxn | undefined, txn: TxnRequest, scope: TxnCheckContext, pace: TimeSliceBudget): PausableSteps<TxnOutcome> {
   // As in etcd's metrics, the comparisons and checks of a writing transaction count as another
   // transaction.
   const tally = { reads: 0 };
-  const branches = yield* takenBranches(view, txn, pace, [], tally);
-  const checks: Checks = { view, scope, branches: new Branches(branches), pace, tally, deletes: undefined, done: 0 };
+  const branches = yield* chooseTxnBranches(view, txn, pace, [], tally);
+  const checks: TxnCheckState = { view, scope, branches: new BranchIterator(branches), pace, tally, deletes: undefined, done: 0 };
   const error = yield* checkOps(checks, txn);
   const { reads } = tally;
   if (error !== undefined) {
@@ -72,10 +72,10 @@ function* txnSteps(view: ReadView, write: WriteTxn | undefined, txn: TxnRequest,
   }
   // Take the shared buffer for as long as it is in use, since other reads may run while this
   // transaction pauses.
-  const w = scratch ?? new Writer(scratchBytes);
+  const w = scratch ?? new ProtoWriter(scratchBytes);
   scratch = undefined;
   w.reset();
-  const run = { view, write, branches: new Branches(branches), w, pace, operations: 0, calls: 0 };
+  const run = { view, write, branches: new BranchIterator(branches), w, pace, operations: 0, calls: 0 };
   yield* runTxn(run, txn);
   if (write !== undefined) scope.counted(reads);
   scope.counted(write === undefined ? reads + run.calls : run.calls);
@@ -85,8 +85,8 @@ function* txnSteps(view: ReadView, write: WriteTxn | undefined, txn: TxnRequest,
 }
 
 /** The number of reads and writes in the store that a put causes. */
-export const putCalls = (r: PutRequest): number => (r.ignoreValue || r.ignoreLease || r.prevKv ? 2 : 1);
-export const deleteCalls = (r: DeleteRangeRequest): number => (r.prevKv ? 2 : 1);
+export const countPutStoreOps = (r: PutRequest): number => (r.ignoreValue || r.ignoreLease || r.prevKv ? 2 : 1);
+export const countDeleteStoreOps = (r: DeleteRangeRequest): number => (r.prevKv ? 2 : 1);
 
 /** The result of a put. */
 export interface PutOutcome {
@@ -97,7 +97,7 @@ export interface PutOutcome {
 }
 
 /** Runs a put with any options. The caller has checked that the lease exists. */
-export function put(write: WriteTxn, r: PutRequest): PutOutcome {
+export function executePut(write: WriteTxn, r: PutRequest): PutOutcome {
   let value = r.value;
   let lease = r.lease;
   let prev: Uint8Array | undefined;
@@ -105,7 +105,7 @@ export function put(write: WriteTxn, r: PutRequest): PutOutcome {
     prev = singleRow(write, r.key);
     if (r.ignoreValue || r.ignoreLease) {
       if (prev === undefined) return { error: errors.keyNotFound, rev: 0, prev: undefined };
-      const former = rowFields(prev);
+      const former = decodeRowFields(prev);
       if (r.ignoreValue) value = former.value;
       if (r.ignoreLease) lease = former.lease;
     }
@@ -120,8 +120,8 @@ export interface DeleteOutcome {
   readonly prev: readonly Uint8Array[];
 }
 
-export function* deleteRange(write: WriteTxn, r: DeleteRangeRequest, pace: Pace): Steps<DeleteOutcome> {
-  const range = storeRange(r.key, r.rangeEnd);
+export function* executeDeleteRange(write: WriteTxn, r: DeleteRangeRequest, pace: TimeSliceBudget): PausableSteps<DeleteOutcome> {
+  const range = toStoreKeyRange(r.key, r.rangeEnd);
   const prev = r.prevKv ? (yield* rangeRows(write, { ...range, rev: 0, limit: 0, countOnly: false }, pace)).kvs : [];
   let sum = 0;
   let key = range.key;
@@ -135,7 +135,7 @@ export function* deleteRange(write: WriteTxn, r: DeleteRangeRequest, pace: Pace)
 }
 
 /** Reads a range of any size, page by page. */
-function* rangeRows(view: ReadView, query: RangeQuery, pace: Pace): Steps<RangeResult> {
+function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget): PausableSteps<RangeResult> {
   const { limit } = query;
   if (query.end === undefined || query.countOnly || (limit > 0 && limit <= keysPerStep)) return view.range(query);
   const first = view.range({ ...query, limit: keysPerStep });
@@ -143,7 +143,7 @@ function* rangeRows(view: ReadView, query: RangeQuery, pace: Pace): Steps<RangeR
   for (let last = kvs.at(-1); last !== undefined && kvs.length < first.count && kvs.length !== limit; last = kvs.at(-1)) {
     if (pace.isOver()) yield;
     const left = limit > 0 ? Math.min(limit - kvs.length, keysPerStep) : keysPerStep;
-    const page = view.range({ ...query, key: keyAfter(rowFields(last).key), limit: left }).kvs;
+    const page = view.range({ ...query, key: keyAfter(decodeRowFields(last).key), limit: left }).kvs;
     if (page.length === 0) break;
     for (const kv of page) kvs.push(kv);
   }
@@ -151,7 +151,7 @@ function* rangeRows(view: ReadView, query: RangeQuery, pace: Pace): Steps<RangeR
 }
 
 /** Appends `deleted` 2 and `prev_kvs` 3 of a DeleteRangeResponse. */
-export function* writeDeleteOutcome(outcome: DeleteOutcome, w: Writer, pace: Pace): Steps<void> {
+export function* writeDeleteRangeResponse(outcome: DeleteOutcome, w: ProtoWriter, pace: TimeSliceBudget): PausableSteps<void> {
   if (outcome.deleted !== 0) {
     w.varint32(16);
     w.int64(outcome.deleted);
@@ -160,7 +160,7 @@ export function* writeDeleteOutcome(outcome: DeleteOutcome, w: Writer, pace: Pac
 }
 
 /** Appends rows, each with the given tag. */
-function* writeRows(tag: number, kvs: readonly Uint8Array[], w: Writer, pace: Pace): Steps<void> {
+function* writeRows(tag: number, kvs: readonly Uint8Array[], w: ProtoWriter, pace: TimeSliceBudget): PausableSteps<void> {
   let n = 0;
   for (const kv of kvs) {
     w.varint32(tag);
@@ -169,12 +169,12 @@ function* writeRows(tag: number, kvs: readonly Uint8Array[], w: Writer, pace: Pa
   }
 }
 
-function singleRow(view: ReadView, key: Uint8Array): Uint8Array | undefined {
-  return view.range(newestOf(key)).kvs[0];
+function singleRow(view: TxnReadView, key: Uint8Array): Uint8Array | undefined {
+  return view.range(latestKeyQuery(key)).kvs[0];
 }
 
 /** Returns the chosen branches one after another, in order of execution. */
-class Branches {
+class BranchIterator {
   readonly #taken: readonly boolean[];
   #next = 0;
 
@@ -183,37 +183,37 @@ class Branches {
   }
 
   next(): boolean {
-    return must(this.#taken[this.#next++], 'every executed txn has its branch decided');
+    return mustExist(this.#taken[this.#next++], 'every executed txn has its branch decided');
   }
 }
 
 /** The state that the checks of one transaction share. */
-interface Checks {
-  readonly view: ReadView;
-  readonly scope: TxnScope;
-  readonly branches: Branches;
-  readonly pace: Pace;
-  readonly tally: Tally;
+interface TxnCheckState {
+  readonly view: TxnReadView;
+  readonly scope: TxnCheckContext;
+  readonly branches: BranchIterator;
+  readonly pace: TimeSliceBudget;
+  readonly tally: StoreReadCounter;
   /** Undefined before the first delete. */
-  deletes: TxnDeletes | undefined;
+  deletes: TxnDeletedKeys | undefined;
   /** Number of checked operations. */
   done: number;
 }
 
-function* checkOps(checks: Checks, txn: TxnRequest): Steps<Status | undefined> {
+function* checkOps(checks: TxnCheckState, txn: TxnRequest): PausableSteps<Status | undefined> {
   const { branches, pace } = checks;
   for (const op of branches.next() ? txn.success : txn.failure) {
     const error = op.requestTxn === undefined ? checkOp(checks, op) : yield* checkOps(checks, op.requestTxn);
     if (error !== undefined) return error;
-    if (++checks.done % operationsPerStep === 0 && pace.isOver()) yield;
+    if (++checks.done % txnOpsPerStep === 0 && pace.isOver()) yield;
   }
   return undefined;
 }
 
-function checkOp(checks: Checks, op: RequestOp): Status | undefined {
+function checkOp(checks: TxnCheckState, op: RequestOp): Status | undefined {
   if (op.requestRange !== undefined) return checkRevision(op.requestRange, checks.scope);
   if (op.requestPut !== undefined) return checkPutState(checks, op.requestPut);
-  if (op.requestDeleteRange !== undefined) (checks.deletes ??= new TxnDeletes()).delete(op.requestDeleteRange);
+  if (op.requestDeleteRange !== undefined) (checks.deletes ??= new TxnDeletedKeys()).delete(op.requestDeleteRange);
   return undefined;
 }
 
@@ -221,13 +221,13 @@ function checkOp(checks: Checks, op: RequestOp): Status | undefined {
  * In a transaction, a negative revision does not mean the newest one, as in a single Range. It is
  * older than the compacted one, which is −1 at first.
  */
-function checkRevision(r: RangeRequest, scope: TxnScope): Status | undefined {
+function checkRevision(r: RangeRequest, scope: TxnCheckContext): Status | undefined {
   if (r.revision === 0) return undefined;
   if (r.revision > scope.rev) return errors.futureRev;
   return r.revision < scope.compactRev ? errors.compacted : undefined;
 }
 
-function checkPutState({ view, scope, tally, deletes }: Checks, r: PutRequest): Status | undefined {
+function checkPutState({ view, scope, tally, deletes }: TxnCheckState, r: PutRequest): Status | undefined {
   if (r.lease !== 0n && !scope.hasLease(r.lease)) return errors.leaseNotFound;
   if (!r.ignoreValue && !r.ignoreLease) {
     deletes?.put(r.key);
@@ -244,16 +244,16 @@ const scratchBytes = 4096;
 /** A larger buffer is not kept for the next transaction. */
 const scratchBytesMax = 1 << 20;
 /** The buffer that transactions share; undefined while one of them uses it. */
-let scratch: Writer | undefined;
+let scratch: ProtoWriter | undefined;
 
 /** The state that the operations of one transaction share. */
-interface Run {
-  readonly view: ReadView;
+interface TxnRunState {
+  readonly view: TxnReadView;
   /** Undefined for a transaction that only reads. */
   readonly write: WriteTxn | undefined;
-  readonly branches: Branches;
-  readonly w: Writer;
-  readonly pace: Pace;
+  readonly branches: BranchIterator;
+  readonly w: ProtoWriter;
+  readonly pace: TimeSliceBudget;
   /** Number of operations that were run. */
   operations: number;
   /** Number of their reads and writes in the store. */
@@ -261,7 +261,7 @@ interface Run {
 }
 
 /** Appends `succeeded` 2 and `responses` 3 of a TxnResponse. */
-function* runTxn(run: Run, txn: TxnRequest): Steps<void> {
+function* runTxn(run: TxnRunState, txn: TxnRequest): PausableSteps<void> {
   const { branches, w, pace } = run;
   const succeeded = branches.next();
   if (succeeded) {
@@ -288,42 +288,42 @@ function* runTxn(run: Run, txn: TxnRequest): Steps<void> {
       w.endMessage(inner);
     }
     w.endMessage(mark);
-    if (++run.operations % operationsPerStep === 0 && pace.isOver()) yield;
+    if (++run.operations % txnOpsPerStep === 0 && pace.isOver()) yield;
   }
 }
 
 // Each appends one field of a ResponseOp: response_range 1, response_put 2, response_delete_range
 // 3.
 
-function runGet(run: Run, r: RangeRequest): void {
+function runGet(run: TxnRunState, r: RangeRequest): void {
   const { view, w } = run;
   run.calls++;
-  const result = view.range(rangeQuery(r));
+  const result = view.range(toRangeQuery(r));
   w.varint32(10);
   const mark = w.beginMessage();
   writeHeader(result.rev, w);
-  writeRangeAnswer(rangeAnswer(r, result), w);
+  writeRangeResponse(buildRangeResponse(r, result), w);
   w.endMessage(mark);
 }
 
-function* runRange(run: Run, r: RangeRequest): Steps<void> {
+function* runRange(run: TxnRunState, r: RangeRequest): PausableSteps<void> {
   const { view, w, pace } = run;
   run.calls++;
-  const result = yield* rangeRows(view, rangeQuery(r), pace);
-  const answer = yield* rangeAnswerSteps(r, result, pace);
+  const result = yield* rangeRows(view, toRangeQuery(r), pace);
+  const answer = yield* buildRangeResponseSteps(r, result, pace);
   w.varint32(10);
   const mark = w.beginMessage();
   writeHeader(result.rev, w);
   yield* writeRows(18, answer.kvs, w, pace);
-  writeRangeAnswer({ ...answer, kvs: [] }, w);
+  writeRangeResponse({ ...answer, kvs: [] }, w);
   w.endMessage(mark);
 }
 
-function runPut(run: Run, r: PutRequest): void {
+function runPut(run: TxnRunState, r: PutRequest): void {
   const { write, w } = run;
-  run.calls += putCalls(r);
-  const outcome = put(must(write, 'a txn that writes has a write transaction'), r);
-  must(outcome.error === undefined ? outcome : undefined, 'a checked put does not fail');
+  run.calls += countPutStoreOps(r);
+  const outcome = executePut(mustExist(write, 'a txn that writes has a write transaction'), r);
+  mustExist(outcome.error === undefined ? outcome : undefined, 'a checked put does not fail');
   w.varint32(18);
   const mark = w.beginMessage();
   writeHeader(outcome.rev, w);
@@ -334,12 +334,12 @@ function runPut(run: Run, r: PutRequest): void {
   w.endMessage(mark);
 }
 
-function runDeleteKey(run: Run, r: DeleteRangeRequest): void {
+function runDeleteKey(run: TxnRunState, r: DeleteRangeRequest): void {
   const { w } = run;
-  const write = must(run.write, 'a txn that writes has a write transaction');
-  run.calls += deleteCalls(r);
+  const write = mustExist(run.write, 'a txn that writes has a write transaction');
+  run.calls += countDeleteStoreOps(r);
   const prev = r.prevKv ? singleRow(write, r.key) : undefined;
-  const { deleted, rev } = write.deleteRange(oneKey(r.key));
+  const { deleted, rev } = write.deleteRange(singleKeyRange(r.key));
   w.varint32(26);
   const mark = w.beginMessage();
   writeHeader(rev, w);
@@ -354,19 +354,19 @@ function runDeleteKey(run: Run, r: DeleteRangeRequest): void {
   w.endMessage(mark);
 }
 
-function* runDeleteRange(run: Run, r: DeleteRangeRequest): Steps<void> {
+function* runDeleteRange(run: TxnRunState, r: DeleteRangeRequest): PausableSteps<void> {
   const { write, w, pace } = run;
-  run.calls += deleteCalls(r);
-  const outcome = yield* deleteRange(must(write, 'a txn that writes has a write transaction'), r, pace);
+  run.calls += countDeleteStoreOps(r);
+  const outcome = yield* executeDeleteRange(mustExist(write, 'a txn that writes has a write transaction'), r, pace);
   w.varint32(26);
   const mark = w.beginMessage();
   writeHeader(outcome.rev, w);
-  yield* writeDeleteOutcome(outcome, w, pace);
+  yield* writeDeleteRangeResponse(outcome, w, pace);
   w.endMessage(mark);
 }
 
 /** The headers of operations in a transaction contain only the revision. */
-function writeHeader(rev: number, w: Writer): void {
+function writeHeader(rev: number, w: ProtoWriter): void {
   w.varint32(10);
   const mark = w.beginMessage();
   w.varint32(24);

@@ -4,16 +4,16 @@
  */
 import { writeVarint } from '../../base/varint.ts';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget, type RangeRequest } from '../../api/gen/etcdserverpb.ts';
-import type { Writer } from '../../api/proto-io.ts';
+import type { ProtoWriter } from '../../api/proto-io.ts';
 import { compareBytes } from '../../base/bytes.ts';
-import { patternSortSteps } from '../../base/pattern-sort.ts';
+import { pdqsortIncrementally } from '../../base/pattern-sort.ts';
 import type { RangeQuery, RangeResult } from '../mvcc/types.ts';
-import { framedBytes } from '../../store/row-gather.ts';
-import { storeEnd } from '../../store/key-ranges.ts';
-import { keyOnlyRow, rowFields, valuelessRow, type RowFields } from './row-fields.ts';
-import { noPause, toEnd, type Pace, type Steps } from './steps.ts';
+import { framedRowBytes } from '../../store/row-gather.ts';
+import { toStoreRangeEnd } from '../../store/key-ranges.ts';
+import { stripValueAndLease, decodeRowFields, stripRowValue, type DecodedRowFields } from './row-fields.ts';
+import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
-export interface RangeAnswer {
+export interface RangeResponseBody {
   /** `mvccpb.KeyValue` bytes, sorted and limited as requested. */
   readonly kvs: readonly Uint8Array[];
   readonly more: boolean;
@@ -24,14 +24,14 @@ export interface RangeAnswer {
  * The query for the store. It reads one row more than the limit, to find out whether there are
  * more.
  */
-export function rangeQuery(r: RangeRequest): RangeQuery {
+export function toRangeQuery(r: RangeRequest): RangeQuery {
   // The store returns rows in the order of keys. For this order, it need not read more than the
   // limit.
   const sorted = r.sortOrder === RangeRequest_SortOrder.DESCEND || r.sortTarget !== RangeRequest_SortTarget.KEY;
   const everything = (sorted && r.sortOrder !== RangeRequest_SortOrder.NONE) || hasFilter(r);
   return {
     key: r.key,
-    end: storeEnd(r.rangeEnd),
+    end: toStoreRangeEnd(r.rangeEnd),
     rev: r.revision,
     limit: everything || r.limit <= 0 ? 0 : r.limit + 1,
     countOnly: r.countOnly,
@@ -39,28 +39,28 @@ export function rangeQuery(r: RangeRequest): RangeQuery {
 }
 
 /** Filters, sorts and limits the rows. Decodes them only if a filter or the order needs that. */
-export function rangeAnswer(r: RangeRequest, result: RangeResult): RangeAnswer {
+export function buildRangeResponse(r: RangeRequest, result: RangeResult): RangeResponseBody {
   // The fast path for nearly every read.
-  return asRead(r) ? upToLimit(r, result.kvs, result.count) : toEnd(rangeAnswerSteps(r, result, noPause));
+  return returnsRowsAsStored(r) ? applyLimit(r, result.kvs, result.count) : runStepsToCompletion(buildRangeResponseSteps(r, result, unlimitedTimeSlice));
 }
 
 /**
- * Like `rangeAnswer`, over several turns: half a million rows take a second to sort, and 0.1 s to
+ * Like `buildRangeResponse`, over several turns: half a million rows take a second to sort, and 0.1 s to
  * filter.
  */
-export function* rangeAnswerSteps(r: RangeRequest, result: RangeResult, pace: Pace): Steps<RangeAnswer> {
+export function* buildRangeResponseSteps(r: RangeRequest, result: RangeResult, pace: TimeSliceBudget): PausableSteps<RangeResponseBody> {
   let kvs: readonly Uint8Array[] = result.kvs;
   if (kvs.length !== 0) {
-    if (hasFilter(r)) kvs = yield* eachRow(kvs, (kv) => (passesFilter(r, kv) ? kv : undefined), pace);
+    if (hasFilter(r)) kvs = yield* mapRows(kvs, (kv) => (passesFilter(r, kv) ? kv : undefined), pace);
     kvs = yield* sortRows(r, kvs, pace);
   }
-  const answer = upToLimit(r, kvs, result.count);
+  const answer = applyLimit(r, kvs, result.count);
   if (!r.keysOnly) return answer;
-  const strip = r.sortTarget === RangeRequest_SortTarget.VALUE ? valuelessRow : keyOnlyRow;
-  return { ...answer, kvs: yield* eachRow(answer.kvs, strip, pace) };
+  const strip = r.sortTarget === RangeRequest_SortTarget.VALUE ? stripRowValue : stripValueAndLease;
+  return { ...answer, kvs: yield* mapRows(answer.kvs, strip, pace) };
 }
 
-function upToLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number): RangeAnswer {
+function applyLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number): RangeResponseBody {
   const more = r.limit > 0 && kvs.length > r.limit;
   return { kvs: more ? kvs.slice(0, r.limit) : kvs, more, count };
 }
@@ -69,7 +69,7 @@ function upToLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number): 
 const rowsPerStep = 1024;
 
 /** Yields the result of `change` for each row, unless it is undefined. */
-function* eachRow<T>(kvs: readonly Uint8Array[], change: (kv: Uint8Array) => T | undefined, pace: Pace): Steps<T[]> {
+function* mapRows<T>(kvs: readonly Uint8Array[], change: (kv: Uint8Array) => T | undefined, pace: TimeSliceBudget): PausableSteps<T[]> {
   const changed: T[] = [];
   let looked = 0;
   for (const kv of kvs) {
@@ -85,7 +85,7 @@ function hasFilter(r: RangeRequest): boolean {
 }
 
 function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
-  const { modRevision, createRevision } = rowFields(kv);
+  const { modRevision, createRevision } = decodeRowFields(kv);
   return (
     (r.maxModRevision === 0 || modRevision <= r.maxModRevision) &&
     (r.minModRevision === 0 || modRevision >= r.minModRevision) &&
@@ -98,7 +98,7 @@ function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
  * Puts equal rows in the same order as etcd's sort. Without an order, a target other than the key
  * is sorted in ascending order.
  */
-function* sortRows(r: RangeRequest, kvs: readonly Uint8Array[], pace: Pace): Steps<readonly Uint8Array[]> {
+function* sortRows(r: RangeRequest, kvs: readonly Uint8Array[], pace: TimeSliceBudget): PausableSteps<readonly Uint8Array[]> {
   const descend = r.sortOrder === RangeRequest_SortOrder.DESCEND;
   switch (r.sortTarget) {
     case RangeRequest_SortTarget.KEY:
@@ -140,13 +140,13 @@ function* sortRows(r: RangeRequest, kvs: readonly Uint8Array[], pace: Pace): Ste
 
 function* sortBy<T>(
   kvs: readonly Uint8Array[],
-  field: (row: RowFields) => T,
+  field: (row: DecodedRowFields) => T,
   less: (a: T, b: T) => boolean,
   descend: boolean,
-  pace: Pace,
-): Steps<readonly Uint8Array[]> {
-  const rows = yield* eachRow(kvs, (kv) => ({ kv, by: field(rowFields(kv)) }), pace);
-  const sorting = patternSortSteps(rows, descend ? (a, b) => less(b.by, a.by) : (a, b) => less(a.by, b.by));
+  pace: TimeSliceBudget,
+): PausableSteps<readonly Uint8Array[]> {
+  const rows = yield* mapRows(kvs, (kv) => ({ kv, by: field(decodeRowFields(kv)) }), pace);
+  const sorting = pdqsortIncrementally(rows, descend ? (a, b) => less(b.by, a.by) : (a, b) => less(a.by, b.by));
   while (sorting.next().done !== true) if (pace.isOver()) yield;
   return rows.map((row) => row.kv);
 }
@@ -155,19 +155,19 @@ function* sortBy<T>(
  * Whether the answer contains the rows exactly as the store returns them: complete, in the order of
  * keys.
  */
-export function asRead(r: RangeRequest): boolean {
+export function returnsRowsAsStored(r: RangeRequest): boolean {
   return !r.keysOnly && r.sortTarget === RangeRequest_SortTarget.KEY && r.sortOrder !== RangeRequest_SortOrder.DESCEND && !hasFilter(r);
 }
 
 /** Encodes the fields behind the rows of an answer. */
-export function encodeTail(more: boolean, count: number): Uint8Array[] {
+export function encodeRangeResponseTail(more: boolean, count: number): Uint8Array[] {
   const tail = Buffer.allocUnsafe(13);
-  const n = putTail(tail, 0, { kvs: [], more, count });
+  const n = writeTail(tail, 0, { kvs: [], more, count });
   return n === 0 ? [] : [tail.subarray(0, n)];
 }
 
 /** Appends `kvs` 2, `more` 3 and `count` 4 of a RangeResponse. */
-export function writeRangeAnswer(answer: RangeAnswer, w: Writer): void {
+export function writeRangeResponse(answer: RangeResponseBody, w: ProtoWriter): void {
   for (const kv of answer.kvs) {
     w.varint32(18);
     w.bytes(kv);
@@ -186,12 +186,12 @@ export function writeRangeAnswer(answer: RangeAnswer, w: Writer): void {
  * A row of at least this size is sent without a copy. Smaller rows are copied together, which costs
  * less than a separate part for each.
  */
-const ownPartBytes = 4096;
+const zeroCopyBytesMin = 4096;
 /** Approximate size of the parts into which small rows are copied. */
-const gatherBytes = 65536;
+const coalesceBytes = 65536;
 
-/** Like `writeRangeAnswer`, but returns the answer in parts. */
-export function encodeRangeAnswer(answer: RangeAnswer): Uint8Array[] {
+/** Like `writeRangeResponse`, but returns the answer in parts. */
+export function encodeRangeResponseParts(answer: RangeResponseBody): Uint8Array[] {
   const parts: Uint8Array[] = [];
   const kvs = answer.kvs;
   let i = 0;
@@ -199,11 +199,11 @@ export function encodeRangeAnswer(answer: RangeAnswer): Uint8Array[] {
     // Count the rows of the next part, and their bytes.
     let bytes = 0;
     let end = i;
-    while (end < kvs.length && bytes < gatherBytes) {
+    while (end < kvs.length && bytes < coalesceBytes) {
       const n = (kvs[end] as Uint8Array).length;
-      bytes += framedBytes(n);
+      bytes += framedRowBytes(n);
       end++;
-      if (n >= ownPartBytes) {
+      if (n >= zeroCopyBytesMin) {
         bytes -= n;
         break;
       }
@@ -216,7 +216,7 @@ export function encodeRangeAnswer(answer: RangeAnswer): Uint8Array[] {
       const kv = kvs[i] as Uint8Array;
       part[pos++] = 18;
       pos = writeVarint(part, pos, kv.length);
-      if (kv.length >= ownPartBytes) own = kv;
+      if (kv.length >= zeroCopyBytesMin) own = kv;
       else {
         part.set(kv, pos);
         pos += kv.length;
@@ -225,16 +225,16 @@ export function encodeRangeAnswer(answer: RangeAnswer): Uint8Array[] {
     if (own !== undefined) {
       parts.push(part.subarray(0, pos), own);
     } else if (last) {
-      parts.push(part.subarray(0, putTail(part, pos, answer)));
+      parts.push(part.subarray(0, writeTail(part, pos, answer)));
       return parts;
     } else parts.push(part);
   }
-  parts.push(...encodeTail(answer.more, answer.count));
+  parts.push(...encodeRangeResponseTail(answer.more, answer.count));
   return parts;
 }
 
 /** Writes at most 13 bytes. */
-function putTail(into: Buffer, pos: number, answer: RangeAnswer): number {
+function writeTail(into: Buffer, pos: number, answer: RangeResponseBody): number {
   if (answer.more) {
     into[pos++] = 24;
     into[pos++] = 1;

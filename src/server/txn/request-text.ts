@@ -3,21 +3,21 @@
  * content, since keys may be secret, too. `--log-request-keys` adds the keys.
  */
 import type { InternalRaftRequest, RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
-import { isOpenEnd, utf8Text } from '../../base/bytes.ts';
+import { isUnboundedRangeEnd, utf8Text } from '../../base/bytes.ts';
 
 /** Maximum number of a transaction's operations that are shown, per branch. */
 const operationsMax = 16;
 
-export function requestText(r: InternalRaftRequest): string {
+export function formatRequestForLog(r: InternalRaftRequest): string {
   const header = `ID:${r.header?.ID ?? r.ID}${(r.header?.username ?? '') === '' ? '' : ` username:${JSON.stringify(r.header?.username)}`}`;
-  if (r.put !== undefined) return `header:<${header}> put:<${putText(r.put)}>`;
-  if (r.txn !== undefined) return `header:<${header}> txn:<${txnText(r.txn)}>`;
-  return `header:{${header}}  ${otherText(r)}`;
+  if (r.put !== undefined) return `header:<${header}> put:<${formatPutForLog(r.put)}>`;
+  if (r.txn !== undefined) return `header:<${header}> txn:<${formatTxnForLog(r.txn)}>`;
+  return `header:{${header}}  ${formatOtherRequest(r)}`;
 }
 
-function otherText(r: InternalRaftRequest): string {
-  if (r.deleteRange !== undefined) return `delete_range:{${rangeText(r.deleteRange)}}`;
-  if (r.range !== undefined) return `range:{${rangeText(r.range)}}`;
+function formatOtherRequest(r: InternalRaftRequest): string {
+  if (r.deleteRange !== undefined) return `delete_range:{${formatRangeForLog(r.deleteRange)}}`;
+  if (r.range !== undefined) return `range:{${formatRangeForLog(r.range)}}`;
   if (r.compaction !== undefined) return `compaction:{revision:${r.compaction.revision}${r.compaction.physical ? ' physical:true' : ''}}`;
   if (r.leaseGrant !== undefined) return `lease_grant:{TTL:${r.leaseGrant.TTL} ID:${r.leaseGrant.ID}}`;
   if (r.leaseRevoke !== undefined) return `lease_revoke:{ID:${r.leaseRevoke.ID}}`;
@@ -25,26 +25,26 @@ function otherText(r: InternalRaftRequest): string {
   return `${kind.replace(/[A-Z]/g, (c) => `_${c.toLowerCase()}`)}:{}`;
 }
 
-function operations(ops: readonly RequestOp[]): string {
+function formatOperations(ops: readonly RequestOp[]): string {
   const shown = ops.slice(0, operationsMax).map((op) => {
-    if (op.requestPut !== undefined) return `request_put:<${putText(op.requestPut)}>`;
-    if (op.requestRange !== undefined) return `request_range:{${rangeText(op.requestRange)}}`;
-    if (op.requestDeleteRange !== undefined) return `request_delete_range:{${rangeText(op.requestDeleteRange)}}`;
+    if (op.requestPut !== undefined) return `request_put:<${formatPutForLog(op.requestPut)}>`;
+    if (op.requestRange !== undefined) return `request_range:{${formatRangeForLog(op.requestRange)}}`;
+    if (op.requestDeleteRange !== undefined) return `request_delete_range:{${formatRangeForLog(op.requestDeleteRange)}}`;
     return 'request_txn:{}';
   });
   if (ops.length > operationsMax) shown.push(`and ${ops.length - operationsMax} more`);
   return shown.join(' ');
 }
 
-export function txnText(txn: Pick<TxnRequest, 'compare' | 'success' | 'failure'>): string {
-  return `compare:${txn.compare.length} success:<${operations(txn.success)}> failure:<${operations(txn.failure)}>`;
+export function formatTxnForLog(txn: Pick<TxnRequest, 'compare' | 'success' | 'failure'>): string {
+  return `compare:${txn.compare.length} success:<${formatOperations(txn.success)}> failure:<${formatOperations(txn.failure)}>`;
 }
 
-export function putText(put: { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint }): string {
+export function formatPutForLog(put: { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint }): string {
   return `key_size:${put.key.length} value_size:${put.value.length} ${put.lease === 0n ? '' : `lease:${put.lease} `}`;
 }
 
-export function rangeText(range: RangeLike): string {
+export function formatRangeForLog(range: RangeLike): string {
   const words = [`key_size:${range.key.length}`];
   if (range.rangeEnd.length > 0) words.push(`range_end_size:${range.rangeEnd.length}`);
   if ((range.limit ?? 0) !== 0) words.push(`limit:${range.limit}`);
@@ -63,18 +63,18 @@ const keyBytesMax = 256;
  * The keys of a request, for `--log-request-keys`: `a`, or a range as `[a, b)`. Empty for requests
  * without keys.
  */
-export function keyTexts(request: object): string[] {
+export function formatRequestKeys(request: object): string[] {
   const { key, rangeEnd, success, failure } = request as Partial<RangeLike & TxnRequest>;
   if (key !== undefined) {
-    if (rangeEnd === undefined || rangeEnd.length === 0) return [keyText(key)];
-    return [`[${keyText(key)}, ${isOpenEnd(rangeEnd) ? '∞' : keyText(rangeEnd)})`];
+    if (rangeEnd === undefined || rangeEnd.length === 0) return [formatKey(key)];
+    return [`[${formatKey(key)}, ${isUnboundedRangeEnd(rangeEnd) ? '∞' : formatKey(rangeEnd)})`];
   }
   const named = [...(success ?? []), ...(failure ?? [])].slice(0, keysMax);
-  const keys = named.flatMap((op) => keyTexts(op.requestPut ?? op.requestRange ?? op.requestDeleteRange ?? op.requestTxn ?? {}));
+  const keys = named.flatMap((op) => formatRequestKeys(op.requestPut ?? op.requestRange ?? op.requestDeleteRange ?? op.requestTxn ?? {}));
   return [...new Set(keys)].slice(0, keysMax);
 }
 
-const keyText = (key: Uint8Array): string => `${utf8Text(key.subarray(0, keyBytesMax))}${key.length > keyBytesMax ? '…' : ''}`;
+const formatKey = (key: Uint8Array): string => `${utf8Text(key.subarray(0, keyBytesMax))}${key.length > keyBytesMax ? '…' : ''}`;
 
 interface RangeLike {
   readonly key: Uint8Array;

@@ -4,9 +4,9 @@
  *
  * etcd and tsetcd write the fields of a row in the order of their numbers: key 1, create_revision
  * 2, mod_revision 3, version 4, value 5, lease 6. So a row without value and lease is a prefix of
- * the whole one, and `keyOnlyRow` needs no copy.
+ * the whole one, and `stripValueAndLease` needs no copy.
  */
-import { Reader, Writer } from '../../api/proto-io.ts';
+import { ProtoReader, ProtoWriter } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 
 const tagKey = 10;
@@ -16,7 +16,7 @@ const tagVersion = 32;
 const tagValue = 42;
 const tagLease = 48;
 
-export interface RowFields {
+export interface DecodedRowFields {
   /** Views of the row. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -27,11 +27,11 @@ export interface RowFields {
 }
 
 /** The fields that a compare uses for a missing key. */
-export const noRow: RowFields = { key: emptyBytes, value: emptyBytes, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+export const missingKeyFields: DecodedRowFields = { key: emptyBytes, value: emptyBytes, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
 
 /** All fields of a row; key and value are views of it. */
-export function rowFields(row: Uint8Array): RowFields {
-  const r = new Reader(row);
+export function decodeRowFields(row: Uint8Array): DecodedRowFields {
+  const r = new ProtoReader(row);
   let key: Uint8Array = emptyBytes;
   let value: Uint8Array = emptyBytes;
   let createRevision = 0;
@@ -67,14 +67,14 @@ export function rowFields(row: Uint8Array): RowFields {
 }
 
 /** The row without value and lease. A view if the fields are in order, otherwise a copy. */
-export function keyOnlyRow(row: Uint8Array): Uint8Array {
-  const r = new Reader(row);
+export function stripValueAndLease(row: Uint8Array): Uint8Array {
+  const r = new ProtoReader(row);
   let last = 0;
   while (r.pos < row.length) {
     const start = r.pos;
     const tag = r.varint32();
-    if (tag === tagValue || tag === tagLease) return onlyTrailing(row, start) ? row.subarray(0, start) : without(row, true);
-    if (tag < last) return without(row, true);
+    if (tag === tagValue || tag === tagLease) return onlyValueAndLeaseFollow(row, start) ? row.subarray(0, start) : copyWithoutValue(row, true);
+    if (tag < last) return copyWithoutValue(row, true);
     last = tag;
     r.skip(tag);
   }
@@ -82,13 +82,13 @@ export function keyOnlyRow(row: Uint8Array): Uint8Array {
 }
 
 /** The row without its value, but with its lease, for a keys-only range that is sorted by value. */
-export function valuelessRow(row: Uint8Array): Uint8Array {
-  return without(row, false);
+export function stripRowValue(row: Uint8Array): Uint8Array {
+  return copyWithoutValue(row, false);
 }
 
 /** Whether only value and lease follow after `start`. */
-function onlyTrailing(row: Uint8Array, start: number): boolean {
-  const r = new Reader(row);
+function onlyValueAndLeaseFollow(row: Uint8Array, start: number): boolean {
+  const r = new ProtoReader(row);
   r.pos = start;
   while (r.pos < row.length) {
     const tag = r.varint32();
@@ -98,9 +98,9 @@ function onlyTrailing(row: Uint8Array, start: number): boolean {
   return true;
 }
 
-function without(row: Uint8Array, lease: boolean): Uint8Array {
-  const r = new Reader(row);
-  const w = new Writer(row.length + 1);
+function copyWithoutValue(row: Uint8Array, lease: boolean): Uint8Array {
+  const r = new ProtoReader(row);
+  const w = new ProtoWriter(row.length + 1);
   while (r.pos < row.length) {
     const start = r.pos;
     const tag = r.varint32();

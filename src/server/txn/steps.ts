@@ -6,24 +6,24 @@
  */
 
 /** Yields where it may pause; returns the result. */
-export type Steps<T> = Generator<undefined, T, undefined>;
+export type PausableSteps<T> = Generator<undefined, T, undefined>;
 
 /** Called between two pieces of work; returns true when it is time to pause. */
-export interface Pace {
+export interface TimeSliceBudget {
   isOver(): boolean;
 }
 
 /** For work that is known to be short, or whose caller has nothing else to do. */
-export const noPause: Pace = { isOver: () => false };
+export const unlimitedTimeSlice: TimeSliceBudget = { isOver: () => false };
 
 /** Keys that are read or deleted before the next check for a pause; they take about 0.5 ms. */
 export const keysPerStep = 64;
 
 /** Operations or compares of a txn before the next check for a pause. */
-export const operationsPerStep = 32;
+export const txnOpsPerStep = 32;
 
 /** Runs the work without a pause. */
-export function toEnd<T>(steps: Steps<T>): T {
+export function runStepsToCompletion<T>(steps: PausableSteps<T>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

@@ -30,7 +30,7 @@ export type WalErrorCode =
   /** There already is a log. */
   | 'exists';
 
-export interface WalPlace {
+export interface WalErrorLocation {
   readonly path: string;
   /** Byte offset of the frame. */
   readonly offset?: number;
@@ -40,16 +40,16 @@ export interface WalPlace {
 
 export class WalError extends Error {
   readonly code: WalErrorCode;
-  readonly place: WalPlace;
+  readonly place: WalErrorLocation;
 
-  constructor(code: WalErrorCode, what: string, place: WalPlace, cause?: unknown) {
-    super(`wal: ${what}${placeText(place)}${adviceOf(code)}`, { cause });
+  constructor(code: WalErrorCode, what: string, place: WalErrorLocation, cause?: unknown) {
+    super(`wal: ${what}${formatLocation(place)}${operatorAdvice(code)}`, { cause });
     this.code = code;
     this.place = place;
   }
 }
 
-function placeText(place: WalPlace): string {
+function formatLocation(place: WalErrorLocation): string {
   let text = ` (${place.path}`;
   if (place.offset !== undefined) text += `, offset ${place.offset}`;
   if (place.record !== undefined) text += `, record ${place.record}`;
@@ -60,7 +60,7 @@ function placeText(place: WalPlace): string {
  * Advice for the operator. A member that lost acknowledged entries must not vote again under the
  * same id.
  */
-function adviceOf(code: WalErrorCode): string {
+function operatorAdvice(code: WalErrorCode): string {
   if (code === 'lost')
     return (
       '; was the directory emptied, or replaced by an older copy? Remove this member from the cluster and add it again with an empty data directory. ' +

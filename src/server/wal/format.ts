@@ -18,29 +18,29 @@
  * 00 00` is a crc record of four bytes, padded by four, with the value 0.
  */
 
-export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const;
-export type RecordType = (typeof RecordType)[keyof typeof RecordType];
+export const WalRecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const;
+export type WalRecordType = (typeof WalRecordType)[keyof typeof WalRecordType];
 
 /** A batch that ends at or behind this offset closes its segment. 64 million bytes, not 64 MiB. */
-export const segmentBytesDefault = 64_000_000;
+export const walSegmentBytesDefault = 64_000_000;
 
-export const frameBytes = 8;
+export const walFrameHeaderBytes = 8;
 
 /** A disk writes a sector completely or not at all. */
 export const sectorBytes = 512;
 
-export interface SegmentName {
+export interface WalSegmentName {
   readonly name: string;
   readonly sequence: number;
   /** Index of the first entry that the segment may contain. */
   readonly index: number;
 }
 
-export function segmentName(sequence: number, index: number): string {
+export function formatWalSegmentName(sequence: number, index: number): string {
   return `${hex16(sequence)}-${hex16(index)}.wal`;
 }
 
-export function parseSegmentName(name: string): SegmentName | undefined {
+export function parseWalSegmentName(name: string): WalSegmentName | undefined {
   const m = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/.exec(name);
   if (m === null) return undefined;
   const sequence = Number.parseInt(m[1] as string, 16);
@@ -49,7 +49,7 @@ export function parseSegmentName(name: string): SegmentName | undefined {
 }
 
 /** Number of padding bytes behind a record of `n` bytes. */
-export function paddingOf(n: number): number {
+export function walRecordPadding(n: number): number {
   return -n & 7;
 }
 

@@ -8,45 +8,45 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskFile, DiskThread } from '../../base/disk.ts';
 import type { Entry } from '../../raft/types.ts';
-import { RecordType, type SegmentName } from './format.ts';
-import { decodeEntry, decodeSnapshot, decodeState, listSegments } from './replay.ts';
-import { SegmentReader } from './segment-reader.ts';
+import { WalRecordType, type WalSegmentName } from './format.ts';
+import { decodeWalEntry, decodeWalSnapshot, decodeWalHardState, listWalSegments } from './replay.ts';
+import { WalSegmentReader } from './segment-reader.ts';
 
 /** Bytes of records that are decoded in one turn: about 1 ms. */
-const turnBytes = 256 * 1024;
+const bytesPerTurn = 256 * 1024;
 /**
  * Bytes that the thread reads before the event loop does, which then finds them in the system's
  * memory.
  */
-const aheadBytes = 1024 * 1024;
+const readAheadBytes = 1024 * 1024;
 
 /** The end of the complete records: a segment, and the number of bytes in it. */
-export interface LogEnd {
+export interface WalEndPosition {
   readonly sequence: number;
   readonly bytes: number;
 }
 
-export interface WalHistoryOptions {
+export interface WalHistoryReaderOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly dir: string;
   readonly thread: DiskThread;
   /** Index of the first entry. */
   readonly from: number;
-  readonly end: () => LogEnd;
+  readonly end: () => WalEndPosition;
 }
 
-export class WalHistory {
-  readonly #options: WalHistoryOptions;
+export class WalHistoryReader {
+  readonly #options: WalHistoryReaderOptions;
   /** The entries that were read, but not returned. The first one has the index `#first`. */
   #entries: Entry[] = [];
   #first: number;
   #commit = 0;
   #segment: OpenSegment | undefined;
-  #isOver = false;
-  readonly #scratch = Buffer.allocUnsafeSlow(aheadBytes);
+  #isFinished = false;
+  readonly #scratch = Buffer.allocUnsafeSlow(readAheadBytes);
 
-  constructor(options: WalHistoryOptions) {
+  constructor(options: WalHistoryReaderOptions) {
     this.#options = options;
     this.#first = options.from;
   }
@@ -59,7 +59,7 @@ export class WalHistory {
    */
   async next(): Promise<readonly Entry[] | undefined> {
     while (this.#commit < this.#first || this.#entries.length === 0) {
-      if (this.#isOver) return undefined;
+      if (this.#isFinished) return undefined;
       await this.#readSome();
     }
     const entries = this.#entries.splice(0, this.#commit - this.#first + 1);
@@ -68,7 +68,7 @@ export class WalHistory {
   }
 
   close(): void {
-    this.#isOver = true;
+    this.#isFinished = true;
     this.#entries = [];
     this.#segment?.file.close();
     this.#segment = undefined;
@@ -77,17 +77,17 @@ export class WalHistory {
   async #readSome(): Promise<void> {
     const segment = (this.#segment ??= this.#open());
     if (segment === undefined) {
-      this.#isOver = true;
+      this.#isFinished = true;
       return;
     }
     await this.#readAhead(segment);
     const { reader } = segment;
-    for (const until = reader.offset + turnBytes; reader.offset < until && !this.#isOver;) {
-      if (reader.next() === 'record') this.#take(reader);
+    for (const until = reader.offset + bytesPerTurn; reader.offset < until && !this.#isFinished;) {
+      if (reader.next() === 'record') this.#consumeRecord(reader);
       else {
         segment.file.close();
         this.#segment = this.#open(segment);
-        this.#isOver = this.#segment === undefined;
+        this.#isFinished = this.#segment === undefined;
         return;
       }
     }
@@ -96,14 +96,14 @@ export class WalHistory {
   /** Opens the segment that begins at or below the first entry, or the one after `former`. */
   #open(former?: OpenSegment): OpenSegment | undefined {
     const { disk, dir, end } = this.#options;
-    const names = listSegments(disk, dir);
+    const names = listWalSegments(disk, dir);
     const name =
       former === undefined ? names.findLast((s) => s.index <= this.#first) : names.find((s) => s.sequence === former.name.sequence + 1);
     const last = end();
     if (name === undefined || name.sequence > last.sequence) return undefined;
     const file = disk.open(`${dir}/${name.name}`, { write: false });
     const bytes = name.sequence === last.sequence ? last.bytes : file.size();
-    const reader = new SegmentReader(
+    const reader = new WalSegmentReader(
       { path: file.path, size: () => bytes, read: (into, position) => file.read(into, position) },
       { crc: former?.reader.crc ?? 0, isLast: false },
     );
@@ -114,8 +114,8 @@ export class WalHistory {
   async #readAhead(segment: OpenSegment): Promise<void> {
     const { file, bytes, reader } = segment;
     const { thread, clock } = this.#options;
-    if (segment.readTo >= Math.min(bytes, reader.offset + turnBytes)) return new Promise((resolve) => void clock.defer(resolve));
-    const into = this.#scratch.subarray(0, Math.min(aheadBytes, bytes - segment.readTo));
+    if (segment.readTo >= Math.min(bytes, reader.offset + bytesPerTurn)) return new Promise((resolve) => void clock.defer(resolve));
+    const into = this.#scratch.subarray(0, Math.min(readAheadBytes, bytes - segment.readTo));
     const position = segment.readTo;
     segment.readTo += into.length;
     await new Promise<void>((resolve, reject) =>
@@ -123,19 +123,19 @@ export class WalHistory {
     );
   }
 
-  #take(record: SegmentReader): void {
-    if (record.type === RecordType.entry) this.#entry(decodeEntry(record));
-    else if (record.type === RecordType.state) this.#commit = Math.max(this.#commit, decodeState(record).commit);
-    else if (record.type === RecordType.snapshot) {
-      const { index, term } = decodeSnapshot(record);
+  #consumeRecord(record: WalSegmentReader): void {
+    if (record.type === WalRecordType.entry) this.#entry(decodeWalEntry(record));
+    else if (record.type === WalRecordType.state) this.#commit = Math.max(this.#commit, decodeWalHardState(record).commit);
+    else if (record.type === WalRecordType.snapshot) {
+      const { index, term } = decodeWalSnapshot(record);
       // A snapshot that this member received replaced the whole log: nothing continues from here.
-      if (index >= this.#first && this.#entries[index - this.#first]?.Term !== term) this.#isOver = true;
+      if (index >= this.#first && this.#entries[index - this.#first]?.Term !== term) this.#isFinished = true;
     }
   }
 
   #entry(entry: Entry): void {
     const at = entry.Index - this.#first;
-    if (at > this.#entries.length) this.#isOver = true;
+    if (at > this.#entries.length) this.#isFinished = true;
     else {
       // Entries of a new leader replace all from their first one on.
       this.#entries.length = Math.max(at, 0);
@@ -145,10 +145,10 @@ export class WalHistory {
 }
 
 interface OpenSegment {
-  readonly name: SegmentName;
+  readonly name: WalSegmentName;
   readonly file: DiskFile;
   readonly bytes: number;
-  readonly reader: SegmentReader;
+  readonly reader: WalSegmentReader;
   /** Offset up to which the thread has read. */
   readTo: number;
 }

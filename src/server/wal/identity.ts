@@ -1,20 +1,20 @@
 /** Reads from a log to which member and cluster it belongs, without opening it. */
 import type { Disk } from '../../base/disk.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
-import { RecordType } from './format.ts';
-import { listSegments } from './replay.ts';
-import { SegmentReader } from './segment-reader.ts';
+import { WalRecordType } from './format.ts';
+import { listWalSegments } from './replay.ts';
+import { WalSegmentReader } from './segment-reader.ts';
 
 /** Undefined when there is no log. @throws WalError, DiskError */
-export function logIdentity(disk: Disk, dir: string): { readonly memberId: bigint; readonly clusterId: bigint } | undefined {
+export function readWalIdentity(disk: Disk, dir: string): { readonly memberId: bigint; readonly clusterId: bigint } | undefined {
   // Each segment begins with the ids, so read the newest one.
-  const newest = disk.stat(dir) === undefined ? undefined : listSegments(disk, dir).at(-1);
+  const newest = disk.stat(dir) === undefined ? undefined : listWalSegments(disk, dir).at(-1);
   if (newest === undefined) return undefined;
   const file = disk.open(`${dir}/${newest.name}`, { write: false });
   try {
-    const records = new SegmentReader(file, { crc: 0, isLast: true });
+    const records = new WalSegmentReader(file, { crc: 0, isLast: true });
     while (records.next() === 'record') {
-      if (records.type !== RecordType.metadata) continue;
+      if (records.type !== WalRecordType.metadata) continue;
       const { NodeID, ClusterID } = Metadata.decode(records.buffer.subarray(records.from, records.to));
       return { memberId: NodeID, clusterId: ClusterID };
     }

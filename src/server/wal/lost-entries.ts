@@ -4,19 +4,19 @@
  * and stops. Most supervisors would start it again; it could then vote before a leader contacts it,
  * and help to elect one that lacks acknowledged writes. The mark prevents such a start.
  */
-import { utf8 } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import { textIn } from '../../store/files.ts';
+import { readFileHeadText } from '../../store/files.ts';
 import { WalError, type WalErrorCode } from './errors.ts';
 
 /** The file in the log's directory that contains the reason. */
-export const lostEntriesName = 'entries-lost';
+export const lostEntriesFileName = 'entries-lost';
 const textBytesMax = 1000;
 /** Begins the file when the store lacks data, rather than the log. */
 const lacksStorePrefix = 'lacks-store: ';
 
-type MarkCode = Extract<WalErrorCode, 'lost' | 'lacks-store'>;
+type MarkerCode = Extract<WalErrorCode, 'lost' | 'lacks-store'>;
 
 /**
  * Marks the log; the mark is durable when this returns. Returns the error with which the member
@@ -25,14 +25,14 @@ type MarkCode = Extract<WalErrorCode, 'lost' | 'lacks-store'>;
 export function markLostEntries(
   place: { readonly disk: Disk; readonly dir: string; readonly log: Log },
   what: string,
-  code: MarkCode = 'lost',
+  code: MarkerCode = 'lost',
 ): WalError {
   const { disk, dir, log } = place;
-  const path = `${dir}/${lostEntriesName}`;
+  const path = `${dir}/${lostEntriesFileName}`;
   try {
     const file = disk.open(path, { write: true, create: true, truncate: true });
     try {
-      file.write(utf8(code === 'lost' ? what : lacksStorePrefix + what), 0);
+      file.write(utf8Bytes(code === 'lost' ? what : lacksStorePrefix + what), 0);
       file.sync();
     } finally {
       file.close();
@@ -45,27 +45,27 @@ export function markLostEntries(
 }
 
 /** Why a member must not go on with this log; undefined when it is not marked. */
-export function lostEntriesText(disk: Disk, dir: string): string | undefined {
-  return readMark(disk, dir)?.text;
+export function readLostEntriesReason(disk: Disk, dir: string): string | undefined {
+  return readMarker(disk, dir)?.text;
 }
 
-function readMark(disk: Disk, dir: string): { readonly code: MarkCode; readonly text: string } | undefined {
-  const path = `${dir}/${lostEntriesName}`;
+function readMarker(disk: Disk, dir: string): { readonly code: MarkerCode; readonly text: string } | undefined {
+  const path = `${dir}/${lostEntriesFileName}`;
   if (disk.stat(path) === undefined) return undefined;
-  const text = textIn(disk, path, textBytesMax);
+  const text = readFileHeadText(disk, path, textBytesMax);
   if (text.startsWith(lacksStorePrefix)) return { code: 'lacks-store', text: text.slice(lacksStorePrefix.length) };
   return { code: 'lost', text: text === '' ? 'acknowledged entries are lost' : text };
 }
 
 /** @throws WalError  when the log is marked */
-export function refuseLostEntries(disk: Disk, dir: string): void {
-  const mark = readMark(disk, dir);
-  if (mark !== undefined) throw new WalError(mark.code, mark.text, { path: `${dir}/${lostEntriesName}` });
+export function throwIfWalLostEntries(disk: Disk, dir: string): void {
+  const mark = readMarker(disk, dir);
+  if (mark !== undefined) throw new WalError(mark.code, mark.text, { path: `${dir}/${lostEntriesFileName}` });
 }
 
 /** Takes the mark away, for a member that has nobody left to whom its acknowledgements matter. */
-export function acceptLostEntries(disk: Disk, dir: string): void {
-  const path = `${dir}/${lostEntriesName}`;
+export function clearLostEntriesMarker(disk: Disk, dir: string): void {
+  const path = `${dir}/${lostEntriesFileName}`;
   if (disk.stat(path) === undefined) return;
   disk.unlink(path);
   disk.syncDir(dir);

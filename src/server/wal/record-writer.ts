@@ -9,19 +9,19 @@
 import { writeBigVarint, writeVarint } from '../../base/varint.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { Entry, HardState } from '../../raft/types.ts';
-import { frameBytes, paddingOf, RecordType } from './format.ts';
+import { walFrameHeaderBytes, walRecordPadding, WalRecordType } from './format.ts';
 
 /** Maximum size of frame, record header and padding: 8 + 2 + 6 + 6 + 7 bytes. */
 const overheadBytesMax = 29;
 /** Maximum size of an entry without its data: type, term, index and length, each with its tag. */
 const entryHeadBytesMax = 40;
 /** A buffer that a large batch has made larger than this is not reused. */
-const keptBytesMax = 4 << 20;
+const reusedBytesMax = 4 << 20;
 
 const head = new Uint8Array(entryHeadBytesMax);
 const noBytes = new Uint8Array(0);
 
-export class RecordWriter {
+export class WalRecordWriter {
   readonly #initialBytes: number;
   bytes: Uint8Array;
   /** Bytes written since `reset`; a multiple of 8. */
@@ -36,15 +36,15 @@ export class RecordWriter {
 
   reset(): void {
     this.length = 0;
-    if (this.bytes.length > keptBytesMax) this.bytes = new Uint8Array(this.#initialBytes);
+    if (this.bytes.length > reusedBytesMax) this.bytes = new Uint8Array(this.#initialBytes);
   }
 
   /** Writes the first record of a segment, which repeats the running checksum. */
   crcRecord(): void {
-    this.#record(RecordType.crc, 0, noBytes);
+    this.#record(WalRecordType.crc, 0, noBytes);
   }
 
-  record(type: RecordType, data: Uint8Array): void {
+  record(type: WalRecordType, data: Uint8Array): void {
     this.#record(type, 0, data);
   }
 
@@ -56,7 +56,7 @@ export class RecordWriter {
     p = writeBigVarint(head, p, state.vote);
     head[p++] = 0x18;
     p = writeVarint(head, p, state.commit);
-    this.#record(RecordType.state, p, noBytes);
+    this.#record(WalRecordType.state, p, noBytes);
   }
 
   /** Writes a raftpb.Entry: 1 type (unless normal), 2 term, 3 index, 4 data (unless empty). */
@@ -75,11 +75,11 @@ export class RecordWriter {
       head[p++] = 0x22;
       p = writeVarint(head, p, data.length);
     }
-    this.#record(RecordType.entry, p, data);
+    this.#record(WalRecordType.entry, p, data);
   }
 
   /** Writes a frame. Its data are the first `headLength` bytes of `head`, and `tail`. */
-  #record(type: RecordType, headLength: number, tail: Uint8Array): void {
+  #record(type: WalRecordType, headLength: number, tail: Uint8Array): void {
     const dataLength = headLength + tail.length;
     let crc = this.crc;
     if (headLength !== 0) crc = crc32c(crc, head, 0, headLength);
@@ -88,7 +88,7 @@ export class RecordWriter {
     if (this.length + dataLength + overheadBytesMax > this.bytes.length) this.#grow(dataLength + overheadBytesMax);
     const b = this.bytes;
     const start = this.length;
-    let p = start + frameBytes;
+    let p = start + walFrameHeaderBytes;
     b[p++] = 0x08;
     b[p++] = type;
     b[p++] = 0x10;
@@ -102,8 +102,8 @@ export class RecordWriter {
         p += tail.length;
       }
     }
-    const n = p - start - frameBytes;
-    const padding = paddingOf(n);
+    const n = p - start - walFrameHeaderBytes;
+    const padding = walRecordPadding(n);
     for (let i = 0; i < padding; i++) b[p++] = 0;
     b[start] = n;
     b[start + 1] = n >>> 8;

@@ -1,12 +1,12 @@
 /** Repairs the end of a log after a crash (rule F-4). */
 import { DiskError, type Disk, type DiskFile } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import { copyContent, parentOf, tryUnlink, usedBytes } from '../../store/files.ts';
-import { frameBytes, paddingOf } from './format.ts';
-import type { OpenedSegment } from './replay.ts';
+import { copyFileBytes, parentDirPath, tryUnlink, lengthWithoutTrailingZeros } from '../../store/files.ts';
+import { walFrameHeaderBytes, walRecordPadding } from './format.ts';
+import type { WalSegmentHandle } from './replay.ts';
 
 /** The end of the valid records, and the length that the segment should have. */
-interface TornAt {
+interface TornWalTail {
   readonly offset: number;
   readonly segmentBytes: number;
 }
@@ -16,11 +16,11 @@ interface TornAt {
  * is enough space. The change is durable when this returns. Returns the number of removed bytes, up
  * to the last one that was not zero.
  */
-export function tearOff(place: { readonly disk: Disk; readonly log: Log }, segment: OpenedSegment, to: TornAt): number {
-  const end = usedBytes(segment.file);
+export function zeroTornWalTail(place: { readonly disk: Disk; readonly log: Log }, segment: WalSegmentHandle, to: TornWalTail): number {
+  const end = lengthWithoutTrailingZeros(segment.file);
   const kept = `${segment.path}.broken`;
   try {
-    keepTorn(place.disk, segment.file, { path: kept, bytes: end });
+    saveTornBytes(place.disk, segment.file, { path: kept, bytes: end });
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     // The copy is only for people who want to examine it, and a full disk is a usual cause of a
@@ -37,10 +37,10 @@ export function tearOff(place: { readonly disk: Disk; readonly log: Log }, segme
 }
 
 /** Restores the length fields of valid records whose sector was lost. The caller syncs the file. */
-export function writeLostLengths(file: DiskFile, lost: readonly { readonly offset: number; readonly bodyBytes: number }[], log: Log): void {
+export function restoreWalLengthFields(file: DiskFile, lost: readonly { readonly offset: number; readonly bodyBytes: number }[], log: Log): void {
   for (const { offset, bodyBytes } of lost) {
-    const field = new Uint8Array(frameBytes);
-    const padding = paddingOf(bodyBytes);
+    const field = new Uint8Array(walFrameHeaderBytes);
+    const padding = walRecordPadding(bodyBytes);
     new DataView(field.buffer).setUint32(0, bodyBytes, true);
     if (padding !== 0) field[7] = 0x80 | padding;
     file.write(field, offset);
@@ -48,12 +48,12 @@ export function writeLostLengths(file: DiskFile, lost: readonly { readonly offse
   }
 }
 
-function keepTorn(disk: Disk, from: DiskFile, to: { readonly path: string; readonly bytes: number }): void {
+function saveTornBytes(disk: Disk, from: DiskFile, to: { readonly path: string; readonly bytes: number }): void {
   const copy = disk.open(to.path, { write: true, create: true, truncate: true, mode: 0o600 });
   try {
-    copyContent(from, copy, to.bytes);
+    copyFileBytes(from, copy, to.bytes);
     copy.sync();
-    disk.syncDir(parentOf(to.path));
+    disk.syncDir(parentDirPath(to.path));
   } finally {
     copy.close();
   }

@@ -4,13 +4,13 @@
  */
 import { emptyBytes, equalBytes } from '../../base/bytes.ts';
 import type { Disk, DiskFile } from '../../base/disk.ts';
-import { DecodeError, Reader } from '../../api/proto-io.ts';
+import { ProtoDecodeError, ProtoReader } from '../../api/proto-io.ts';
 import { Snapshot as SnapshotRecord } from '../../api/gen/walpb.ts';
 import { ConfStateCodec } from '../../api/gen/raftpb.ts';
 import type { ConfState, Entry, HardState } from '../../raft/types.ts';
 import { WalError } from './errors.ts';
-import { parseSegmentName, RecordType, type SegmentName } from './format.ts';
-import { SegmentReader } from './segment-reader.ts';
+import { parseWalSegmentName, WalRecordType, type WalSegmentName } from './format.ts';
+import { WalSegmentReader } from './segment-reader.ts';
 
 /** A snapshot that the log has recorded. `confState` is set unless the index is 0. */
 export interface WalSnapshot {
@@ -19,7 +19,7 @@ export interface WalSnapshot {
   readonly confState?: ConfState | undefined;
 }
 
-export interface Replay {
+export interface WalReplayResult {
   readonly metadata: Uint8Array;
   /** The last hard state; all zero when the log has none. */
   readonly hardState: HardState;
@@ -33,16 +33,16 @@ export interface Replay {
   readonly torn: { readonly path: string; readonly offset: number } | undefined;
 }
 
-export interface OpenedSegment extends SegmentName {
+export interface WalSegmentHandle extends WalSegmentName {
   readonly path: string;
   readonly file: DiskFile;
 }
 
 /** The names of all segments, oldest first. Ignores other files. */
-export function listSegments(disk: Disk, dir: string): SegmentName[] {
-  const segments: SegmentName[] = [];
+export function listWalSegments(disk: Disk, dir: string): WalSegmentName[] {
+  const segments: WalSegmentName[] = [];
   for (const name of disk.list(dir)) {
-    const segment = parseSegmentName(name);
+    const segment = parseWalSegmentName(name);
     if (segment !== undefined) segments.push(segment);
   }
   // Names of equal length sort as their numbers do.
@@ -53,15 +53,15 @@ export function listSegments(disk: Disk, dir: string): SegmentName[] {
  * The segments to read for a snapshot at `index`, beginning with the last one that starts at or
  * below it. @throws WalError
  */
-export function segmentsFrom(disk: Disk, dir: string, index: number): SegmentName[] {
-  const all = listSegments(disk, dir);
+export function walSegmentsFromIndex(disk: Disk, dir: string, index: number): WalSegmentName[] {
+  const all = listWalSegments(disk, dir);
   let first = all.length - 1;
-  while (first >= 0 && (all[first] as SegmentName).index > index) first--;
+  while (first >= 0 && (all[first] as WalSegmentName).index > index) first--;
   if (first < 0) throw new WalError('segment-not-found', `no segment reaches down to index ${index}`, { path: dir });
   const wanted = all.slice(first);
   for (let i = 1; i < wanted.length; i++) {
-    const segment = wanted[i] as SegmentName;
-    if (segment.sequence !== (wanted[i - 1] as SegmentName).sequence + 1)
+    const segment = wanted[i] as WalSegmentName;
+    if (segment.sequence !== (wanted[i - 1] as WalSegmentName).sequence + 1)
       throw new WalError('gap', `segments before ${segment.name} are missing`, { path: dir });
   }
   return wanted;
@@ -71,20 +71,20 @@ export function segmentsFrom(disk: Disk, dir: string, index: number): SegmentNam
  * Reads opened segments, up to a torn tail of the last one. Also returns the reader of the last
  * segment, whose position is where to append.
  */
-export function replay(segments: readonly OpenedSegment[], start: WalSnapshot): { result: Replay; tail: SegmentReader } {
-  const log = new LogContent(start);
+export function replayWal(segments: readonly WalSegmentHandle[], start: WalSnapshot): { result: WalReplayResult; tail: WalSegmentReader } {
+  const log = new WalContentCollector(start);
   let crc = 0;
-  let tail: SegmentReader | undefined;
-  let torn: Replay['torn'];
+  let tail: WalSegmentReader | undefined;
+  let torn: WalReplayResult['torn'];
   for (const [i, segment] of segments.entries()) {
-    const reader = new SegmentReader(segment.file, { crc, isLast: i === segments.length - 1 });
+    const reader = new WalSegmentReader(segment.file, { crc, isLast: i === segments.length - 1 });
     tail = reader;
     for (;;) {
       const offset = reader.offset;
       const outcome = reader.next();
       if (outcome === 'torn') torn = { path: segment.path, offset };
       if (outcome !== 'record') break;
-      take(log, reader, segment.path, offset);
+      consumeRecord(log, reader, segment.path, offset);
     }
     // A segment gets its name only when its header, two records, is durable.
     if (reader.count < 2) throw reader.corrupt('a segment has no header');
@@ -94,23 +94,23 @@ export function replay(segments: readonly OpenedSegment[], start: WalSnapshot): 
   return { result: { ...log.result(), torn }, tail };
 }
 
-function take(log: LogContent, reader: SegmentReader, path: string, offset: number): void {
+function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path: string, offset: number): void {
   try {
     if (reader.count <= 2) {
-      const wanted = reader.count === 1 ? RecordType.crc : RecordType.metadata;
-      if (reader.type !== wanted) throw new Misplaced('a segment begins with crc and metadata');
+      const wanted = reader.count === 1 ? WalRecordType.crc : WalRecordType.metadata;
+      if (reader.type !== wanted) throw new MisplacedRecordError('a segment begins with crc and metadata');
     }
     log.take(reader);
   } catch (error) {
     const place = { path, offset, record: reader.count - 1 };
-    if (error instanceof Misplaced) throw new WalError(error.code, error.message, place, error);
-    if (error instanceof DecodeError) throw new WalError('corrupt', `a record does not decode: ${error.message}`, place, error);
+    if (error instanceof MisplacedRecordError) throw new WalError(error.code, error.message, place, error);
+    if (error instanceof ProtoDecodeError) throw new WalError('corrupt', `a record does not decode: ${error.message}`, place, error);
     throw error;
   }
 }
 
 /** A record that is invalid at its place. */
-class Misplaced extends Error {
+class MisplacedRecordError extends Error {
   readonly code: 'corrupt' | 'gap' | 'metadata-conflict' | 'snapshot-mismatch';
 
   constructor(what: string, code: 'corrupt' | 'gap' | 'metadata-conflict' | 'snapshot-mismatch' = 'corrupt') {
@@ -120,7 +120,7 @@ class Misplaced extends Error {
 }
 
 /** Takes the records one after another, and collects their content. */
-class LogContent {
+class WalContentCollector {
   readonly #start: WalSnapshot;
   metadata: Uint8Array | undefined;
   #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
@@ -128,7 +128,7 @@ class LogContent {
   readonly #snapshots: WalSnapshot[] = [];
   /** First index of each term in the entries read so far, including those before the start. */
   readonly #terms: { readonly index: number; readonly term: number }[] = [];
-  #lastMet = 0;
+  #lastSeenIndex = 0;
   /**
    * Index of the newest snapshot of this log's own entries. These entries are committed, since
    * others get no snapshot.
@@ -141,43 +141,43 @@ class LogContent {
 
   take(record: RecordData): void {
     switch (record.type) {
-      case RecordType.entry:
-        this.#entry(decodeEntry(record));
+      case WalRecordType.entry:
+        this.#entry(decodeWalEntry(record));
         return;
-      case RecordType.state:
-        this.#state(decodeState(record));
+      case WalRecordType.state:
+        this.#state(decodeWalHardState(record));
         return;
-      case RecordType.snapshot:
-        this.#snapshot(decodeSnapshot(record));
+      case WalRecordType.snapshot:
+        this.#snapshot(decodeWalSnapshot(record));
         return;
-      case RecordType.metadata: {
+      case WalRecordType.metadata: {
         const data = record.buffer.subarray(record.from, record.to);
         if (this.metadata === undefined) this.metadata = data.slice();
-        else if (!equalBytes(this.metadata, data)) throw new Misplaced('segments have different metadata', 'metadata-conflict');
+        else if (!equalBytes(this.metadata, data)) throw new MisplacedRecordError('segments have different metadata', 'metadata-conflict');
         return;
       }
     }
   }
 
   #entry(entry: Entry): void {
-    this.#meet(entry);
+    this.#recordTerm(entry);
     const at = entry.Index - this.#start.index - 1;
     if (at < 0) return;
     const entries = this.#entries;
-    if (at > entries.length) throw new Misplaced(`entry ${entry.Index} follows entry ${this.#start.index + entries.length}`, 'gap');
+    if (at > entries.length) throw new MisplacedRecordError(`entry ${entry.Index} follows entry ${this.#start.index + entries.length}`, 'gap');
     if (at !== 0 && entry.Term < (entries[at - 1] as Entry).Term)
-      throw new Misplaced(`entry ${entry.Index} has an older term than the one before it`);
+      throw new MisplacedRecordError(`entry ${entry.Index} has an older term than the one before it`);
     if (at < entries.length) {
       // Entries of a new leader replace uncommitted ones.
       const replaced = entries[at] as Entry;
       if (entry.Index <= this.#hardState.commit && replaced.Term !== entry.Term)
-        throw new Misplaced(`entry ${entry.Index} replaces a committed one`);
+        throw new MisplacedRecordError(`entry ${entry.Index} replaces a committed one`);
       entries.length = at;
     }
     entries.push(entry);
   }
 
-  #meet({ Index: index, Term: term }: Entry): void {
+  #recordTerm({ Index: index, Term: term }: Entry): void {
     const terms = this.#terms;
     let last = terms[terms.length - 1];
     while (last !== undefined && last.index >= index) {
@@ -185,29 +185,29 @@ class LogContent {
       last = terms[terms.length - 1];
     }
     if (last?.term !== term) terms.push({ index, term });
-    this.#lastMet = index;
+    this.#lastSeenIndex = index;
   }
 
   /** Term of the newest entry at `index`; 0 if there is no such entry. */
   #termAt(index: number): number {
-    if (index > this.#lastMet) return 0;
+    if (index > this.#lastSeenIndex) return 0;
     return this.#terms.findLast((t) => t.index <= index)?.term ?? 0;
   }
 
   #state(state: HardState): void {
     // A batch ends with its hard state, and none of its entries has a later term than that.
     const last = this.#entries[this.#entries.length - 1];
-    if (last !== undefined && last.Term > state.term) throw new Misplaced(`the term falls below that of entry ${last.Index}`);
+    if (last !== undefined && last.Term > state.term) throw new MisplacedRecordError(`the term falls below that of entry ${last.Index}`);
     this.#hardState = state;
   }
 
   #snapshot(snapshot: WalSnapshot): void {
     if (snapshot.index === this.#start.index && snapshot.term !== this.#start.term)
-      throw new Misplaced(`the log knows snapshot ${snapshot.index} with term ${snapshot.term}`, 'snapshot-mismatch');
+      throw new MisplacedRecordError(`the log knows snapshot ${snapshot.index} with term ${snapshot.term}`, 'snapshot-mismatch');
     this.#snapshots.push(snapshot);
     if (snapshot.index !== 0 && this.#termAt(snapshot.index) === snapshot.term)
       this.#committedBySnapshot = Math.max(this.#committedBySnapshot, snapshot.index);
-    this.#dropPhantoms(snapshot);
+    this.#dropSupersededEntries(snapshot);
   }
 
   /**
@@ -217,14 +217,14 @@ class LogContent {
    * the log: the leader may have entries of the same term at other indexes, which would break log
    * matching.
    */
-  #dropPhantoms({ index, term }: WalSnapshot): void {
+  #dropSupersededEntries({ index, term }: WalSnapshot): void {
     const entries = this.#entries;
     const behind = index - this.#start.index;
     if (behind < 0 || behind >= entries.length) return;
     if (this.#termAt(index) !== term) entries.length = behind;
   }
 
-  result(): Omit<Replay, 'torn'> {
+  result(): Omit<WalReplayResult, 'torn'> {
     const { term, vote, commit } = this.#hardState;
     return {
       metadata: this.metadata as Uint8Array,
@@ -249,38 +249,38 @@ interface RecordData {
 /**
  * Accepts only the fields 1 type (optional), 2 term, 3 index and 4 data (optional), in this order.
  */
-export function decodeEntry(record: RecordData): Entry {
-  const r = readerOf(record);
+export function decodeWalEntry(record: RecordData): Entry {
+  const r = recordReader(record);
   let type = 0;
   if (r.buf[r.pos] === 0x08) {
     r.pos++;
     type = r.varint32();
   }
-  const term = field(r, 0x10);
-  const index = field(r, 0x18);
+  const term = readRequiredField(r, 0x10);
+  const index = readRequiredField(r, 0x18);
   let bytes: Uint8Array = emptyBytes;
   if (r.pos < record.to) {
-    if (r.buf[r.pos] !== 0x22) throw new Misplaced('an entry has unknown fields');
+    if (r.buf[r.pos] !== 0x22) throw new MisplacedRecordError('an entry has unknown fields');
     r.pos++;
     bytes = r.bytes();
   }
-  endOf(r, record);
-  if (type > 2 || !isCounter(term) || !isCounter(index)) throw new Misplaced('an entry has impossible values');
+  expectRecordEnd(r, record);
+  if (type > 2 || !isValidTermOrIndex(term) || !isValidTermOrIndex(index)) throw new MisplacedRecordError('an entry has impossible values');
   // A ConfChange always has content. A ConfChangeV2 may be empty, to leave a joint configuration.
-  if (type === 1 && bytes.length === 0) throw new Misplaced('a configuration change is empty');
+  if (type === 1 && bytes.length === 0) throw new MisplacedRecordError('a configuration change is empty');
   return { Type: type, Term: term, Index: index, Data: bytes };
 }
 
 /** Requires the fields 1 term, 2 vote and 3 commit. */
-export function decodeState(record: RecordData): HardState {
-  const r = readerOf(record);
-  const term = field(r, 0x08);
-  if (r.buf[r.pos] !== 0x10) throw new Misplaced('a record lacks a field');
+export function decodeWalHardState(record: RecordData): HardState {
+  const r = recordReader(record);
+  const term = readRequiredField(r, 0x08);
+  if (r.buf[r.pos] !== 0x10) throw new MisplacedRecordError('a record lacks a field');
   r.pos++;
   const vote = r.bigUint64();
-  const commit = field(r, 0x18);
-  endOf(r, record);
-  if (term === Number.MAX_SAFE_INTEGER || commit === Number.MAX_SAFE_INTEGER) throw new Misplaced('a hard state has impossible values');
+  const commit = readRequiredField(r, 0x18);
+  expectRecordEnd(r, record);
+  if (term === Number.MAX_SAFE_INTEGER || commit === Number.MAX_SAFE_INTEGER) throw new MisplacedRecordError('a hard state has impossible values');
   return { term, vote, commit };
 }
 
@@ -288,35 +288,35 @@ export function decodeState(record: RecordData): HardState {
  * Reads the fields 1 index, 2 term and 3 conf_state; the last one is required unless the index is
  * 0.
  */
-export function decodeSnapshot(record: RecordData): WalSnapshot {
-  const r = readerOf(record);
-  const index = field(r, 0x08);
-  const term = field(r, 0x10);
+export function decodeWalSnapshot(record: RecordData): WalSnapshot {
+  const r = recordReader(record);
+  const index = readRequiredField(r, 0x08);
+  const term = readRequiredField(r, 0x10);
   let confState: ConfState | undefined;
   if (r.pos < record.to) {
-    if (r.buf[r.pos] !== 0x1a) throw new Misplaced('a snapshot record has unknown fields');
+    if (r.buf[r.pos] !== 0x1a) throw new MisplacedRecordError('a snapshot record has unknown fields');
     r.pos++;
     confState = ConfStateCodec.read(r, r.messageEnd());
   }
-  endOf(r, record);
-  if (index !== 0 && (confState === undefined || !isCounter(index) || !isCounter(term)))
-    throw new Misplaced('a snapshot record lacks its configuration');
+  expectRecordEnd(r, record);
+  if (index !== 0 && (confState === undefined || !isValidTermOrIndex(index) || !isValidTermOrIndex(term)))
+    throw new MisplacedRecordError('a snapshot record lacks its configuration');
   return { index, term, confState };
 }
 
-function readerOf(record: RecordData): Reader {
-  const r = new Reader(record.buffer);
+function recordReader(record: RecordData): ProtoReader {
+  const r = new ProtoReader(record.buffer);
   r.pos = record.from;
   return r;
 }
 
-function endOf(r: Reader, record: RecordData): void {
-  if (r.pos !== record.to) throw new Misplaced('a record has unknown fields');
+function expectRecordEnd(r: ProtoReader, record: RecordData): void {
+  if (r.pos !== record.to) throw new MisplacedRecordError('a record has unknown fields');
 }
 
 /** Reads a required number and its tag. */
-function field(r: Reader, tag: number): number {
-  if (r.buf[r.pos] !== tag) throw new Misplaced('a record lacks a field');
+function readRequiredField(r: ProtoReader, tag: number): number {
+  if (r.buf[r.pos] !== tag) throw new MisplacedRecordError('a record lacks a field');
   r.pos++;
   return r.uint64();
 }
@@ -325,17 +325,17 @@ function field(r: Reader, tag: number): number {
  * Whether a number can be a term or an index: they begin at 1, and never reach the largest safe
  * integer.
  */
-function isCounter(v: number): boolean {
+function isValidTermOrIndex(v: number): boolean {
   return v >= 1 && v < Number.MAX_SAFE_INTEGER;
 }
 
-export function encodeSnapshotRecord(snapshot: WalSnapshot): Uint8Array {
+export function encodeWalSnapshot(snapshot: WalSnapshot): Uint8Array {
   return SnapshotRecord.encode({ index: snapshot.index, term: snapshot.term, confState: snapshot.confState });
 }
 
 /** Opens segments for reading only, without locks: for offline tools. The caller closes them. */
-export function openForRead(disk: Disk, dir: string, names: readonly SegmentName[]): OpenedSegment[] {
-  const opened: OpenedSegment[] = [];
+export function openWalSegmentsReadOnly(disk: Disk, dir: string, names: readonly WalSegmentName[]): WalSegmentHandle[] {
+  const opened: WalSegmentHandle[] = [];
   try {
     for (const name of names) {
       const path = `${dir}/${name.name}`;
@@ -352,7 +352,7 @@ export function openForRead(disk: Disk, dir: string, names: readonly SegmentName
  * @throws WalError  when the log did not record the snapshot from which it was read. The empty
  * start is always valid.
  */
-export function checkStart(result: Replay, start: WalSnapshot, dir: string): void {
+export function checkWalStartSnapshot(result: WalReplayResult, start: WalSnapshot, dir: string): void {
   if (!result.snapshots.some((s) => s.index === start.index && s.term === start.term))
     throw new WalError('snapshot-not-found', `no record of snapshot ${start.index} at term ${start.term}`, { path: dir });
   // The record was written, but the member crashed before it saved the commit index that makes it
@@ -365,11 +365,11 @@ export function checkStart(result: Replay, start: WalSnapshot, dir: string): voi
  * Reads a log for offline tools, without changes or locks. Ignores a torn tail.
  * @throws WalError
  */
-export function readWal(disk: Disk, dir: string, start: WalSnapshot): Replay {
-  const segments = openForRead(disk, dir, segmentsFrom(disk, dir, start.index));
+export function readWal(disk: Disk, dir: string, start: WalSnapshot): WalReplayResult {
+  const segments = openWalSegmentsReadOnly(disk, dir, walSegmentsFromIndex(disk, dir, start.index));
   try {
-    const { result } = replay(segments, start);
-    checkStart(result, start, dir);
+    const { result } = replayWal(segments, start);
+    checkWalStartSnapshot(result, start, dir);
     return result;
   } finally {
     for (const s of segments) s.file.close();

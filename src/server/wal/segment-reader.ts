@@ -18,9 +18,9 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { DiskFile } from '../../base/disk.ts';
-import { checksumCopier } from '../../store/revlog/row-copier.ts';
+import { sharedChecksumCopier } from '../../store/revlog/row-copier.ts';
 import { WalError } from './errors.ts';
-import { frameBytes, paddingOf, RecordType, sectorBytes } from './format.ts';
+import { walFrameHeaderBytes, walRecordPadding, WalRecordType, sectorBytes } from './format.ts';
 
 /**
  * Bytes that are read at once. Entries are views of this memory and keep it alive, so it is not
@@ -34,17 +34,17 @@ const copiedBytesMin = 256;
 let zeros: Uint8Array | undefined;
 
 /** The parts of a file that a reader uses. */
-export type SegmentFile = Pick<DiskFile, 'path' | 'size' | 'read' | 'onePass' | 'hasHoles'>;
+export type WalSegmentFile = Pick<DiskFile, 'path' | 'size' | 'read' | 'onePass' | 'hasHoles'>;
 
-export type ReadOutcome = 'record' | 'end' | 'torn';
+export type WalReadOutcome = 'record' | 'end' | 'torn';
 
-export class SegmentReader {
-  readonly #file: SegmentFile;
+export class WalSegmentReader {
+  readonly #file: WalSegmentFile;
   readonly #size: number;
   readonly #isLast: boolean;
   #window: Uint8Array = new Uint8Array(0);
   #windowFrom = 0;
-  #parsed: Parsed = { type: 0, crc: 0, from: 0, to: 0 };
+  #parsed: ParsedRecord = { type: 0, crc: 0, from: 0, to: 0 };
 
   /**
    * The current record: its data are `buffer[from, to)`. The buffer stays valid, and must not be
@@ -67,7 +67,7 @@ export class SegmentReader {
    * `isLast`: only the last segment may have a torn tail. `crc` comes from the segment before, 0
    * for the first one read.
    */
-  constructor(file: SegmentFile, options: { readonly crc: number; readonly isLast: boolean }) {
+  constructor(file: WalSegmentFile, options: { readonly crc: number; readonly isLast: boolean }) {
     this.#file = file;
     this.#size = file.size();
     this.#isLast = options.isLast;
@@ -75,30 +75,30 @@ export class SegmentReader {
   }
 
   /** @throws WalError `corrupt` */
-  next(): ReadOutcome {
+  next(): WalReadOutcome {
     const at = this.offset;
     const left = this.#size - at;
-    if (left < frameBytes) {
+    if (left < walFrameHeaderBytes) {
       if (left === 0 || this.#isZero(at, this.#size)) return 'end';
-      return this.#tornOr('the last frame is cut');
+      return this.#tornOrCorrupt('the last frame is cut');
     }
-    const w = this.#load(at, frameBytes);
+    const w = this.#load(at, walFrameHeaderBytes);
     const p = at - this.#windowFrom;
     const low = ((w[p] as number) | ((w[p + 1] as number) << 8) | ((w[p + 2] as number) << 16) | ((w[p + 3] as number) << 24)) >>> 0;
     const high = (w[p + 4] as number) | ((w[p + 5] as number) << 8) | ((w[p + 6] as number) << 16);
     const top = w[p + 7] as number;
     if (low === 0 && high === 0 && top === 0) return this.#zeroLength(at);
     const bodyBytes = low + high * 4294967296;
-    const padding = paddingOf(bodyBytes);
+    const padding = walRecordPadding(bodyBytes);
     if (top !== (padding === 0 ? 0 : 0x80 | padding)) throw this.#corrupt('a frame has an impossible length field');
-    if (bodyBytes + padding > left - frameBytes) return this.#tooLong(at, bodyBytes);
+    if (bodyBytes + padding > left - walFrameHeaderBytes) return this.#tooLong(at, bodyBytes);
 
-    const body = this.#load(at + frameBytes, bodyBytes);
-    const from = at + frameBytes - this.#windowFrom;
+    const body = this.#load(at + walFrameHeaderBytes, bodyBytes);
+    const from = at + walFrameHeaderBytes - this.#windowFrom;
     if (!parseRecord(body, from, from + bodyBytes, this.#parsed) || this.#parsed.to !== from + bodyBytes)
-      return this.#unsound(at, bodyBytes, 'a record does not parse');
-    if (!this.#checksumHolds(body)) return this.#unsound(at, bodyBytes, 'walpb: crc mismatch');
-    this.#take(body, at + frameBytes + bodyBytes + padding);
+      return this.#classifyBadRecord(at, bodyBytes, 'a record does not parse');
+    if (!this.#checksumMatches(body)) return this.#classifyBadRecord(at, bodyBytes, 'walpb: crc mismatch');
+    this.#take(body, at + walFrameHeaderBytes + bodyBytes + padding);
     return 'record';
   }
 
@@ -110,7 +110,7 @@ export class SegmentReader {
     return this.corrupt(what);
   }
 
-  #tornOr(what: string): ReadOutcome {
+  #tornOrCorrupt(what: string): WalReadOutcome {
     if (this.#isLast) return 'torn';
     throw this.#corrupt(what);
   }
@@ -126,62 +126,62 @@ export class SegmentReader {
     this.count++;
   }
 
-  #checksumHolds(body: Uint8Array): boolean {
+  #checksumMatches(body: Uint8Array): boolean {
     const { type, crc, from, to } = this.#parsed;
     // A crc record contains the running checksum. Without a previous segment, it sets the initial
     // value.
-    if (type === RecordType.crc) return from === to && (this.crc === 0 || this.crc === crc);
+    if (type === WalRecordType.crc) return from === to && (this.crc === 0 || this.crc === crc);
     // A short log is not worth starting WebAssembly.
-    const copier = to - from >= copiedBytesMin && this.offset >= windowBytes ? checksumCopier() : undefined;
-    return (copier?.crcOf(this.crc, body, from, to) ?? crc32c(this.crc, body, from, to)) === crc;
+    const copier = to - from >= copiedBytesMin && this.offset >= windowBytes ? sharedChecksumCopier() : undefined;
+    return (copier?.computeCrc(this.crc, body, from, to) ?? crc32c(this.crc, body, from, to)) === crc;
   }
 
   /** Finds out what happened to a record whose length or checksum is wrong. */
-  #unsound(at: number, bodyBytes: number, what: string): ReadOutcome {
-    if (this.#isLast && !this.#soundBody(at) && this.#hasZeroSector(at + frameBytes, at + frameBytes + bodyBytes)) return 'torn';
+  #classifyBadRecord(at: number, bodyBytes: number, what: string): WalReadOutcome {
+    if (this.#isLast && !this.#validBodyBytes(at) && this.#hasZeroSector(at + walFrameHeaderBytes, at + walFrameHeaderBytes + bodyBytes)) return 'torn';
     throw this.#corrupt(what);
   }
 
   /** Handles a length that exceeds the file: the file was cut, or the length is corrupt. */
-  #tooLong(at: number, bodyBytes: number): ReadOutcome {
+  #tooLong(at: number, bodyBytes: number): WalReadOutcome {
     const what = 'a frame is longer than its file';
-    const from = at + frameBytes;
+    const from = at + walFrameHeaderBytes;
     const available = this.#size - from;
     if (bodyBytes <= available) {
       // Only padding is missing.
-      return this.#tornOr(what);
+      return this.#tornOrCorrupt(what);
     }
     const head = this.#load(from, Math.min(available, 32));
     const p = from - this.#windowFrom;
-    const shape: Parsed = { type: 0, crc: 0, from: 0, to: 0 };
+    const shape: ParsedRecord = { type: 0, crc: 0, from: 0, to: 0 };
     const complete = parseRecord(head, p, p + Math.min(available, 32), shape);
     if (complete && shape.to - p !== bodyBytes) throw this.#corrupt(what);
-    return this.#tornOr(what);
+    return this.#tornOrCorrupt(what);
   }
 
   /** Handles a length of zero: the end of the data, a lost sector, or a lost length. */
-  #zeroLength(at: number): ReadOutcome {
+  #zeroLength(at: number): WalReadOutcome {
     const sectorEnd = Math.min(this.#size, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
     if (!this.#isZero(at, sectorEnd)) throw this.#corrupt('a length field is zero before data');
     if (this.#isZero(sectorEnd, this.#size)) return 'end';
-    const bodyBytes = sectorEnd - at === frameBytes ? this.#soundBody(at) : 0;
+    const bodyBytes = sectorEnd - at === walFrameHeaderBytes ? this.#validBodyBytes(at) : 0;
     if (bodyBytes !== 0) {
       this.lostLengths.push({ offset: at, bodyBytes });
-      const from = at + frameBytes;
+      const from = at + walFrameHeaderBytes;
       const body = this.#load(from, bodyBytes);
       parseRecord(body, from - this.#windowFrom, from - this.#windowFrom + bodyBytes, this.#parsed);
-      this.#take(body, from + bodyBytes + paddingOf(bodyBytes));
+      this.#take(body, from + bodyBytes + walRecordPadding(bodyBytes));
       return 'record';
     }
-    return this.#tornOr('zeros before the end of a segment');
+    return this.#tornOrCorrupt('zeros before the end of a segment');
   }
 
   /**
    * Size of the record in the frame at `at`, if it is valid apart from its length field; otherwise
    * 0.
    */
-  #soundBody(at: number): number {
-    const from = at + frameBytes;
+  #validBodyBytes(at: number): number {
+    const from = at + walFrameHeaderBytes;
     const headEnd = Math.min(this.#size, from + 32);
     if (headEnd <= from) return 0;
     let w = this.#load(from, headEnd - from);
@@ -194,7 +194,7 @@ export class SegmentReader {
       if (from + bytes > this.#size) return 0;
       w = this.#load(from, bytes);
       p = from - this.#windowFrom;
-      return parseRecord(w, p, p + bytes, this.#parsed) && this.#checksumHolds(w) ? bytes : 0;
+      return parseRecord(w, p, p + bytes, this.#parsed) && this.#checksumMatches(w) ? bytes : 0;
     } finally {
       this.#parsed = saved;
     }
@@ -230,7 +230,7 @@ export class SegmentReader {
   }
 }
 
-interface Parsed {
+interface ParsedRecord {
   type: number;
   crc: number;
   /**
@@ -245,11 +245,11 @@ interface Parsed {
  * Accepts only `type crc [data]`, as every etcd writes it; otherwise returns false. The data may
  * end beyond `end`.
  */
-function parseRecord(b: Uint8Array, start: number, end: number, out: Parsed): boolean {
+function parseRecord(b: Uint8Array, start: number, end: number, out: ParsedRecord): boolean {
   let p = start;
   if (p + 4 > end || b[p] !== 0x08) return false;
   const type = b[p + 1] as number;
-  if (type < RecordType.metadata || type > RecordType.snapshot || b[p + 2] !== 0x10) return false;
+  if (type < WalRecordType.metadata || type > WalRecordType.snapshot || b[p + 2] !== 0x10) return false;
   p += 3;
   let v = 0;
   let scale = 1;
@@ -265,7 +265,7 @@ function parseRecord(b: Uint8Array, start: number, end: number, out: Parsed): bo
   out.crc = v;
   out.from = p;
   out.to = p;
-  if (type === RecordType.crc) return true;
+  if (type === WalRecordType.crc) return true;
   if (p === end || b[p] !== 0x1a) return false;
   p++;
   v = 0;

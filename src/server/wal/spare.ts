@@ -13,18 +13,18 @@ import type { Log } from '../../base/log.ts';
 /** Zeros that are written and synced at once. A slow disk (50 MB/s) needs 20 ms for them. */
 const sliceBytesMax = 1 << 20;
 
-export interface SpareSegment {
+export interface PreallocatedWalSegment {
   readonly path: string;
   readonly file: DiskFile;
 }
 
-export class SpareMaker {
+export class WalSegmentPreallocator {
   readonly #disk: Disk;
   readonly #dir: string;
   readonly #log: Log;
   readonly #segmentBytes: number;
   #thread: DiskThread | undefined;
-  #spare: SpareSegment | undefined;
+  #spare: PreallocatedWalSegment | undefined;
   /** Bytes of zeros written so far. */
   #filled = 0;
   #filling = false;
@@ -53,7 +53,7 @@ export class SpareMaker {
    * Returns the prepared file, or an empty one, and begins the next. The file is locked; the caller
    * extends it to its full length.
    */
-  take(): SpareSegment {
+  take(): PreallocatedWalSegment {
     this.#gaveUp = false;
     const spare = this.#spare;
     // Do not use a file that is still being filled: the zeros could overwrite records.
@@ -88,7 +88,7 @@ export class SpareMaker {
     thread.close();
   }
 
-  #create(): SpareSegment {
+  #create(): PreallocatedWalSegment {
     // Use the first free name. Others may belong to a segment that is being opened, or to an
     // abandoned spare.
     let n = 0;
@@ -133,7 +133,7 @@ export class SpareMaker {
     );
   }
 
-  #drop(spare: SpareSegment): void {
+  #drop(spare: PreallocatedWalSegment): void {
     spare.file.close();
     try {
       this.#disk.unlink(spare.path);

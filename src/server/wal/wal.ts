@@ -8,30 +8,30 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { DiskError, type Disk, type DiskFile, type DiskOp, type DiskThread } from '../../base/disk.ts';
-import { failpointThen } from '../../base/failpoint.ts';
+import { failpointWithCallback } from '../../base/failpoint.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import type { Entry, HardState } from '../../raft/types.ts';
-import { clearFailedSync, failedSyncSeen, markFailedSync, writeAnew } from '../../store/failed-sync.ts';
-import { makeDirs, parentOf, tryUnlink } from '../../store/files.ts';
+import { clearFailedSyncMarker, hasFailedSyncMarker, writeFailedSyncMarker, rewriteFileDurably } from '../../store/failed-sync.ts';
+import { makeDirsDurably, parentDirPath, tryUnlink } from '../../store/files.ts';
 import { WalError } from './errors.ts';
-import { RecordType, segmentBytesDefault, segmentName } from './format.ts';
-import { type LogEnd, WalHistory } from './history.ts';
-import { markLostEntries, refuseLostEntries } from './lost-entries.ts';
-import { RecordWriter } from './record-writer.ts';
-import { tearOff, writeLostLengths } from './repair.ts';
+import { WalRecordType, walSegmentBytesDefault, formatWalSegmentName } from './format.ts';
+import { type WalEndPosition, WalHistoryReader } from './history.ts';
+import { markLostEntries, throwIfWalLostEntries } from './lost-entries.ts';
+import { WalRecordWriter } from './record-writer.ts';
+import { zeroTornWalTail, restoreWalLengthFields } from './repair.ts';
 import {
-  encodeSnapshotRecord,
-  checkStart,
-  listSegments,
-  replay,
-  segmentsFrom,
-  type OpenedSegment,
-  type Replay,
+  encodeWalSnapshot,
+  checkWalStartSnapshot,
+  listWalSegments,
+  replayWal,
+  walSegmentsFromIndex,
+  type WalSegmentHandle,
+  type WalReplayResult,
   type WalSnapshot,
 } from './replay.ts';
-import { SpareMaker } from './spare.ts';
-import { ZerosAhead } from './zeros-ahead.ts';
+import { WalSegmentPreallocator } from './spare.ts';
+import { WalZeroFiller } from './zeros-ahead.ts';
 
 /**
  * Initial size of each of the two batch buffers: about 200 small entries. They grow when necessary.
@@ -74,7 +74,7 @@ export interface WalObserver {
 }
 
 /** A log that is open for writing, and its content. */
-export interface OpenedWal extends Replay {
+export interface OpenedWal extends WalReplayResult {
   readonly wal: WAL;
   /** Set when a torn tail was cut off (rule F-4), for the metrics. */
   readonly repair: { readonly path: string; readonly bytesRemoved: number } | undefined;
@@ -84,7 +84,7 @@ type Done = () => void;
 
 /** Encoded records that were not submitted to the disk yet. */
 interface Batch {
-  readonly writer: RecordWriter;
+  readonly writer: WalRecordWriter;
   /**
    * In the order of the saves. The first `unsyncedFirst` callbacks wait only for the batch that is
    * being written.
@@ -102,16 +102,16 @@ export class WAL {
   readonly #segmentBytes: number;
   readonly #metadata: Uint8Array;
   readonly #thread: DiskThread;
-  readonly #spares: SpareMaker;
+  readonly #spares: WalSegmentPreallocator;
   /** For the segment that is the last one at the start. Later ones are filled in advance. */
-  readonly #zeros: ZerosAhead;
+  readonly #zeros: WalZeroFiller;
   /** Oldest first; records go to the last one. The others stay open for their locks. */
-  readonly #segments: OpenedSegment[];
+  readonly #segments: WalSegmentHandle[];
   /** Where the next batch goes in the last segment. */
   #position: number;
   /** Where the written records end: now, and after the batch that is being written. */
-  #end: LogEnd;
-  #nextEnd: LogEnd;
+  #end: WalEndPosition;
+  #nextEnd: WalEndPosition;
   #filling: Batch = newBatch();
   #writing: Batch = newBatch();
   /**
@@ -134,7 +134,7 @@ export class WAL {
     options: WalOptions,
     from: {
       readonly metadata: Uint8Array;
-      readonly segments: OpenedSegment[];
+      readonly segments: WalSegmentHandle[];
       readonly position: number;
       readonly crc: number;
       readonly state: HardState;
@@ -145,18 +145,18 @@ export class WAL {
     this.#disk = options.disk;
     this.#dir = options.dir;
     this.#log = options.log;
-    this.#segmentBytes = options.segmentBytes ?? segmentBytesDefault;
+    this.#segmentBytes = options.segmentBytes ?? walSegmentBytesDefault;
     this.#metadata = from.metadata;
     this.#segments = from.segments;
     this.#position = from.position;
-    this.#end = this.#nextEnd = this.#endNow();
+    this.#end = this.#nextEnd = this.#currentEnd();
     this.#state = from.state;
     this.#lastIndex = from.lastIndex;
     this.#filling.writer.crc = from.crc;
-    const { file } = from.segments.at(-1) as OpenedSegment;
-    this.#zeros = new ZerosAhead({ file, position: from.position, segmentBytes: this.#segmentBytes, freeBytes: () => this.freeBytes });
+    const { file } = from.segments.at(-1) as WalSegmentHandle;
+    this.#zeros = new WalZeroFiller({ file, position: from.position, segmentBytes: this.#segmentBytes, freeBytes: () => this.freeBytes });
     this.#thread = options.disk.thread('wal', true);
-    this.#spares = new SpareMaker({ disk: options.disk, dir: options.dir, log: options.log, segmentBytes: this.#segmentBytes });
+    this.#spares = new WalSegmentPreallocator({ disk: options.disk, dir: options.dir, log: options.log, segmentBytes: this.#segmentBytes });
   }
 
   /**
@@ -168,32 +168,32 @@ export class WAL {
    */
   static create(options: WalOptions, metadata: Uint8Array): WAL {
     const { disk, dir } = options;
-    if (disk.stat(dir) !== undefined && listSegments(disk, dir).length !== 0)
+    if (disk.stat(dir) !== undefined && listWalSegments(disk, dir).length !== 0)
       throw new WalError('exists', 'a log is there already', { path: dir });
     const building = `${dir}.tmp`;
     disk.removeTree(building);
-    makeDirs(disk, parentOf(dir), 0o700);
+    makeDirsDurably(disk, parentDirPath(dir), 0o700);
     disk.mkdir(building, 0o700);
-    const name = segmentName(0, 0);
+    const name = formatWalSegmentName(0, 0);
     const file = disk.open(`${building}/${name}`, { write: true, create: true, exclusive: true, mode: 0o600 });
     try {
       if (!file.lock()) throw new WalError('locked', 'another process holds the segment', { path: file.path });
-      const writer = new RecordWriter(4096);
+      const writer = new WalRecordWriter(4096);
       writer.crcRecord();
-      writer.record(RecordType.metadata, metadata);
-      writer.record(RecordType.snapshot, encodeSnapshotRecord({ index: 0, term: 0 }));
+      writer.record(WalRecordType.metadata, metadata);
+      writer.record(WalRecordType.snapshot, encodeWalSnapshot({ index: 0, term: 0 }));
       // Make the first segment sparse, so that a start need not write 64 MB of zeros. Later
       // segments are filled in advance.
-      file.truncate(options.segmentBytes ?? segmentBytesDefault);
+      file.truncate(options.segmentBytes ?? walSegmentBytesDefault);
       file.write(writer.bytes.subarray(0, writer.length), 0);
       file.sync();
       disk.syncDir(building);
       // This replaces an empty directory, but fails if it contains files.
       disk.rename(building, dir);
       try {
-        disk.syncDir(parentOf(dir));
+        disk.syncDir(parentDirPath(dir));
       } catch (error) {
-        if (error instanceof DiskError) setAside(options);
+        if (error instanceof DiskError) renameBrokenWal(options);
         throw error;
       }
       return new WAL(options, {
@@ -212,7 +212,7 @@ export class WAL {
 
   /** Whether `dir` holds a log. */
   static exists(disk: Disk, dir: string): boolean {
-    return disk.stat(dir)?.isDirectory === true && listSegments(disk, dir).length !== 0;
+    return disk.stat(dir)?.isDirectory === true && listWalSegments(disk, dir).length !== 0;
   }
 
   /**
@@ -225,29 +225,29 @@ export class WAL {
    */
   static open(options: WalOptions, start: WalSnapshot): OpenedWal {
     const { disk, dir, log } = options;
-    if (options.acceptsLoss !== true) refuseLostEntries(disk, dir);
-    const segments: OpenedSegment[] = [];
+    if (options.acceptsLoss !== true) throwIfWalLostEntries(disk, dir);
+    const segments: WalSegmentHandle[] = [];
     try {
-      for (const name of segmentsFrom(disk, dir, start.index)) {
+      for (const name of walSegmentsFromIndex(disk, dir, start.index)) {
         const path = `${dir}/${name.name}`;
         const file = disk.open(path, { write: true });
         segments.push({ ...name, path, file });
         if (!file.lock()) throw new WalError('locked', 'another process holds the segment', { path });
       }
-      const { result, tail } = replay(segments, start);
-      const last = segments[segments.length - 1] as OpenedSegment;
-      checkStart(result, start, dir);
+      const { result, tail } = replayWal(segments, start);
+      const last = segments[segments.length - 1] as WalSegmentHandle;
+      checkWalStartSnapshot(result, start, dir);
       if (result.hardState.commit > result.lastIndex)
         throw new WalError('ends-early', `the log ends at index ${result.lastIndex}, below its commit index ${result.hardState.commit}`, {
           path: last.path,
           offset: tail.offset,
           record: tail.count,
         });
-      const segmentBytes = options.segmentBytes ?? segmentBytesDefault;
-      writeLostLengths(last.file, tail.lostLengths, log);
+      const segmentBytes = options.segmentBytes ?? walSegmentBytesDefault;
+      restoreWalLengthFields(last.file, tail.lostLengths, log);
       let repair: OpenedWal['repair'];
       if (result.torn !== undefined) {
-        repair = { path: last.path, bytesRemoved: tearOff({ disk, log }, last, { offset: tail.offset, segmentBytes }) };
+        repair = { path: last.path, bytesRemoved: zeroTornWalTail({ disk, log }, last, { offset: tail.offset, segmentBytes }) };
         log.warn('repaired WAL: cut off a torn tail', { path: last.path, offset: tail.offset, 'bytes-removed': repair.bytesRemoved });
       } else if (last.file.size() < segmentBytes) {
         // Another program has closed the log and cut the segment to its content: make it sparse
@@ -259,15 +259,15 @@ export class WAL {
       // exist only in the system's memory. From here on they count as durable, so sync them. After
       // a failed sync that would not be enough: see `failed-sync.ts`. Only the last segment can be
       // affected, since each one is synced completely before the next one gets its name.
-      if (failedSyncSeen(disk, dir)) {
+      if (hasFailedSyncMarker(disk, dir)) {
         log.warn('a sync of the WAL failed in an earlier run; writing its last segment anew', { path: last.path, bytes: tail.offset });
         const length = Math.max(segmentBytes, tail.offset);
-        const file = writeAnew({ disk, log }, last.file, { path: last.path, temporary: `${dir}/0.tmp`, bytes: tail.offset, length });
+        const file = rewriteFileDurably({ disk, log }, last.file, { path: last.path, temporary: `${dir}/0.tmp`, bytes: tail.offset, length });
         segments[segments.length - 1] = { ...last, file };
-        clearFailedSync(disk, dir);
+        clearFailedSyncMarker(disk, dir);
       } else last.file.sync();
       disk.syncDir(dir);
-      disk.syncDir(parentOf(dir));
+      disk.syncDir(parentDirPath(dir));
       const wal = new WAL(options, {
         metadata: result.metadata,
         segments,
@@ -278,7 +278,7 @@ export class WAL {
       });
       return { ...result, wal, repair };
     } catch (error) {
-      markFailedSync(options, error);
+      writeFailedSyncMarker(options, error);
       for (const s of segments) s.file.close();
       throw error;
     }
@@ -332,15 +332,15 @@ export class WAL {
   saveSnapshot(snapshot: WalSnapshot, done: Done): void {
     invariant(snapshot.index === 0 || snapshot.confState !== undefined, 'a snapshot record has a configuration', { index: snapshot.index });
     if (this.#failed || this.#closed) return;
-    this.#filling.writer.record(RecordType.snapshot, encodeSnapshotRecord(snapshot));
+    this.#filling.writer.record(WalRecordType.snapshot, encodeWalSnapshot(snapshot));
     this.#lastIndex = Math.max(this.#lastIndex, snapshot.index);
     this.#enqueue(true, done);
   }
 
   /** Reads the committed entries from `from` on, as far as they are on the disk. */
-  history(from: number): WalHistory {
+  history(from: number): WalHistoryReader {
     const { disk, clock, dir } = this.#options;
-    return new WalHistory({ disk, clock, dir, from, thread: this.#spares.thread(), end: () => this.#end });
+    return new WalHistoryReader({ disk, clock, dir, from, thread: this.#spares.thread(), end: () => this.#end });
   }
 
   /** Free space for segments; 0 if the system does not tell. */
@@ -353,8 +353,8 @@ export class WAL {
     }
   }
 
-  #endNow(): LogEnd {
-    return { sequence: (this.#segments[this.#segments.length - 1] as OpenedSegment).sequence, bytes: this.#position };
+  #currentEnd(): WalEndPosition {
+    return { sequence: (this.#segments[this.#segments.length - 1] as WalSegmentHandle).sequence, bytes: this.#position };
   }
 
   /**
@@ -363,9 +363,9 @@ export class WAL {
    */
   releaseTo(index: number): void {
     const segments = this.#segments;
-    while (segments.length > 1 && (segments[1] as OpenedSegment).index <= index) {
+    while (segments.length > 1 && (segments[1] as WalSegmentHandle).index <= index) {
       // A running job keeps its own descriptor.
-      (segments.shift() as OpenedSegment).file.close();
+      (segments.shift() as WalSegmentHandle).file.close();
     }
   }
 
@@ -376,12 +376,12 @@ export class WAL {
    */
   purge(keep: number): string[] {
     if (keep === 0 || this.#failed || this.#closed) return [];
-    const all = listSegments(this.#disk, this.#dir);
-    const held = (this.#segments[0] as OpenedSegment).sequence;
+    const all = listWalSegments(this.#disk, this.#dir);
+    const held = (this.#segments[0] as WalSegmentHandle).sequence;
     const removed: string[] = [];
     for (const segment of all.slice(0, Math.max(0, all.length - keep))) {
       const path = `${this.#dir}/${segment.name}`;
-      if (segment.sequence >= held || !isFree(this.#disk, path)) break;
+      if (segment.sequence >= held || !isUnlocked(this.#disk, path)) break;
       removed.push(segment.name);
       this.#spares.thread().submit([{ kind: 'unlink', path }], (error) => {
         if (error === undefined) this.#log.info('purged', { path });
@@ -406,12 +406,12 @@ export class WAL {
    * Like `lost`, for a member whose store lacks data that the stores of the others began with, so that
    * no entry of the log brings it.
    */
-  lacksStore(why: string): void {
+  markStoreDataMissing(why: string): void {
     markLostEntries(this.#options, why, 'lacks-store');
   }
 
   /** Like `lost`, for a new or old log, when the others know this member as one that has served. */
-  lostAll(): WalError {
+  markAllEntriesLost(): WalError {
     return markLostEntries(
       this.#options,
       'the others know this member as one that has served, and its log is new or an old copy: what it had acknowledged is lost',
@@ -443,7 +443,7 @@ export class WAL {
     });
   }
 
-  #encodeEntries(writer: RecordWriter, entries: readonly Entry[]): void {
+  #encodeEntries(writer: WalRecordWriter, entries: readonly Entry[]): void {
     let index = (entries[0] as Entry).Index;
     invariant(index >= 1 && index <= this.#lastIndex + 1, 'entries follow the log', { first: index, last: this.#lastIndex });
     for (const entry of entries) {
@@ -485,7 +485,7 @@ export class WAL {
     this.#writing = batch;
     this.#inFlight = true;
     const { writer, mustSync } = batch;
-    const segment = this.#segments[this.#segments.length - 1] as OpenedSegment;
+    const segment = this.#segments[this.#segments.length - 1] as WalSegmentHandle;
     const bytes = this.#zeros.pad(segment.file, writer.bytes.subarray(0, writer.length), this.#position);
     const ops: DiskOp[] = [{ kind: 'write', file: segment.file, bytes, position: this.#position }];
     this.#position += writer.length;
@@ -493,13 +493,13 @@ export class WAL {
     if (this.#position >= this.#segmentBytes) {
       if (!this.#addCut(ops, segment)) return;
     } else if (mustSync) ops.push({ kind: 'sync', file: segment.file });
-    this.#nextEnd = this.#endNow();
+    this.#nextEnd = this.#currentEnd();
     const brief = this.#alone && writer.length <= briefBytesMax && ops.length <= 2;
     const run = (): void => {
       this.#submittedAtMs = this.#options.clock.mono();
       this.#thread.submit(ops, this.#written, brief);
     };
-    if (ops.length > 1) failpointThen('walBeforeSync', run);
+    if (ops.length > 1) failpointWithCallback('walBeforeSync', run);
     else run();
   }
 
@@ -508,8 +508,8 @@ export class WAL {
    * old segment to its content and sync it; write and sync the header of the new one under a
    * temporary name; rename it; and sync the directory.
    */
-  #addCut(ops: DiskOp[], full: OpenedSegment): boolean {
-    const name = segmentName(full.sequence + 1, this.#lastIndex + 1);
+  #addCut(ops: DiskOp[], full: WalSegmentHandle): boolean {
+    const name = formatWalSegmentName(full.sequence + 1, this.#lastIndex + 1);
     const path = `${this.#dir}/${name}`;
     let spare: { readonly path: string; readonly file: DiskFile };
     try {
@@ -519,10 +519,10 @@ export class WAL {
       this.#fail(error);
       return false;
     }
-    const header = new RecordWriter(4096);
+    const header = new WalRecordWriter(4096);
     header.crc = this.#filling.writer.crc;
     header.crcRecord();
-    header.record(RecordType.metadata, this.#metadata);
+    header.record(WalRecordType.metadata, this.#metadata);
     if (this.#state.term !== 0 || this.#state.vote !== 0n || this.#state.commit !== 0) header.state(this.#state);
     ops.push(
       { kind: 'truncate', file: full.file, bytes: this.#position },
@@ -552,7 +552,7 @@ export class WAL {
       if (batch.mustSync) observer.synced(syncMs);
     }
     if (syncMs > slowSyncMs) this.#log.warn('slow fdatasync', { took: `${syncMs / 1000}s`, 'expected-duration': `${slowSyncMs / 1000}s` });
-    if (batch.mustSync) failpointThen('walAfterSync', () => this.#finish(batch));
+    if (batch.mustSync) failpointWithCallback('walAfterSync', () => this.#finish(batch));
     else this.#finish(batch);
   };
 
@@ -588,7 +588,7 @@ export class WAL {
     const segment = this.#segments.find((s) => s.file.path === cause.path);
     const error = segment === undefined ? cause : new DiskError({ code: cause.code, op: cause.op, path: segment.path, cause });
     this.#log.error('failed to write WAL', { error: error.message });
-    markFailedSync(this.#options, cause);
+    writeFailedSyncMarker(this.#options, cause);
     this.#options.onFatal(error);
     const idle = this.#onIdle;
     this.#onIdle = undefined;
@@ -597,11 +597,11 @@ export class WAL {
 }
 
 function newBatch(): Batch {
-  return { writer: new RecordWriter(batchBytesInitial), callbacks: [], unsyncedFirst: 0, mustSync: false };
+  return { writer: new WalRecordWriter(batchBytesInitial), callbacks: [], unsyncedFirst: 0, mustSync: false };
 }
 
 /** Renames a log whose creation failed, so that it can be examined. */
-function setAside(options: WalOptions): void {
+function renameBrokenWal(options: WalOptions): void {
   const stamp = new Date(options.clock.wall()).toISOString();
   const [day, time] = [stamp.slice(0, 10).replaceAll('-', ''), stamp.slice(11, 19).replaceAll(':', '')];
   const broken = `${options.dir}.broken.${day}.${time}.${stamp.slice(20, 23)}000`;
@@ -614,7 +614,7 @@ function setAside(options: WalOptions): void {
 }
 
 /** Whether no process has locked the segment. */
-function isFree(disk: Disk, path: string): boolean {
+function isUnlocked(disk: Disk, path: string): boolean {
   const file = disk.open(path, { write: true });
   try {
     return file.lock();

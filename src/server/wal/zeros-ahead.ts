@@ -13,7 +13,7 @@ const smallBytesMax = 4096;
 /** On a fuller disk, zeros could take the room that the records of a compaction need. */
 const freeBytesMin = 64 * 1024 * 1024;
 
-export interface ZerosAheadOptions {
+export interface WalZeroFillerOptions {
   readonly file: DiskFile;
   /** Where the records end. Only zeros follow, up to `segmentBytes`. */
   readonly position: number;
@@ -21,12 +21,12 @@ export interface ZerosAheadOptions {
   readonly freeBytes: () => number;
 }
 
-export class ZerosAhead {
-  readonly #options: ZerosAheadOptions;
+export class WalZeroFiller {
+  readonly #options: WalZeroFillerOptions;
   /** A write that ends before this position gets no zeros. */
   #upTo: number;
 
-  constructor(options: ZerosAheadOptions) {
+  constructor(options: WalZeroFillerOptions) {
     this.#options = options;
     this.#upTo = options.file.hasHoles?.() === true ? options.position + firstBytes : Infinity;
   }

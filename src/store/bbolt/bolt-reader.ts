@@ -1,20 +1,20 @@
 /**
  * Reads a bbolt file page by page, without trusting its content. Invalid content causes a
- * `BoltError` with the file and page, but never a crash, an endless loop, or an entry that violates
+ * `BoltFormatError` with the file and page, but never a crash, an endless loop, or an entry that violates
  * the format. The format has no checksums for values; in a saved snapshot, the SHA-256 at its end
  * covers them.
  */
 import { compareBytes } from '../../base/bytes.ts';
 import { DiskError, type DiskFile } from '../../base/disk.ts';
 import {
-  bucketHeaderBytes,
-  bucketLeafFlag,
-  decodeMeta,
-  elementBytes,
-  type Meta,
-  metaBytes,
-  PageFlag,
-  pageHeaderBytes,
+  boltBucketHeaderBytes,
+  boltBucketLeafFlag,
+  decodeBoltMeta,
+  boltElementHeaderBytes,
+  type BoltMeta,
+  boltMetaBytes,
+  BoltPageFlag,
+  boltPageHeaderBytes,
   readU64,
 } from './format.ts';
 
@@ -32,7 +32,7 @@ const readAheadBytesMax = 256 * 1024;
 const depthMax = 64;
 
 /** The file is damaged, or not a bbolt file. */
-export class BoltError extends Error {
+export class BoltFormatError extends Error {
   readonly code = 'bolt-file';
   readonly path: string;
   readonly page: number | undefined;
@@ -46,7 +46,7 @@ export class BoltError extends Error {
 
 /** Entries of one bucket in key order. */
 export interface BoltCursor {
-  /** Returns false at the end. @throws BoltError */
+  /** Returns false at the end. @throws BoltFormatError */
   next(): boolean;
   /** Key and value are views; their memory is never changed. */
   readonly key: Uint8Array;
@@ -70,13 +70,13 @@ export interface BoltReaderOptions {
    * Called for damaged pages and entries, which are then skipped. Without it, they end the walk
    * with an error.
    */
-  readonly onDamage?: ((error: BoltError) => void) | undefined;
+  readonly onDamage?: ((error: BoltFormatError) => void) | undefined;
 }
 
 export class BoltReader {
   readonly path: string;
   readonly onDamage: BoltReaderOptions['onDamage'];
-  readonly meta: Meta;
+  readonly meta: BoltMeta;
   readonly #file: DiskFile;
   readonly #buckets = new Map<string, Root>();
   #window: Buffer = Buffer.alloc(0);
@@ -86,7 +86,7 @@ export class BoltReader {
   /**
    * Finds the newest valid meta page and the buckets. The caller closes the file.
    *
-   * @throws BoltError, DiskError
+   * @throws BoltFormatError, DiskError
    */
   constructor(file: DiskFile, options: BoltReaderOptions = {}) {
     this.path = file.path;
@@ -96,12 +96,12 @@ export class BoltReader {
     const cursor = new TreeCursor(this, { page: this.meta.root }, true);
     while (cursor.next()) {
       const { page, value } = cursor;
-      if (value.length < bucketHeaderBytes) throw new BoltError({ path: this.path, page, what: 'a bucket without a header' });
+      if (value.length < boltBucketHeaderBytes) throw new BoltFormatError({ path: this.path, page, what: 'a bucket without a header' });
       const b = Buffer.from(value.buffer, value.byteOffset, value.length);
       const root = readU64(b, 0);
       this.#buckets.set(
         Buffer.from(cursor.key).toString('latin1'),
-        root === 0 ? { inline: Buffer.from(b.subarray(bucketHeaderBytes)) } : { page: root },
+        root === 0 ? { inline: Buffer.from(b.subarray(boltBucketHeaderBytes)) } : { page: root },
       );
     }
   }
@@ -123,17 +123,17 @@ export class BoltReader {
   }
 
   /**
-   * Reads page `id` with its overflow pages, and checks its header. @throws BoltError, DiskError
+   * Reads page `id` with its overflow pages, and checks its header. @throws BoltFormatError, DiskError
    */
   run(id: number): Buffer {
     const { pageBytes, pages } = this.meta;
-    if (id < 2 || id >= pages) throw new BoltError({ path: this.path, page: id, what: `outside the file's ${pages} pages` });
+    if (id < 2 || id >= pages) throw new BoltFormatError({ path: this.path, page: id, what: `outside the file's ${pages} pages` });
     const page = this.#read(id * pageBytes, pageBytes);
-    if (readU64(page, 0) !== id) throw new BoltError({ path: this.path, page: id, what: `says that it is page ${readU64(page, 0)}` });
+    if (readU64(page, 0) !== id) throw new BoltFormatError({ path: this.path, page: id, what: `says that it is page ${readU64(page, 0)}` });
     const overflow = page.readUInt32LE(12);
     if (overflow === 0) return page;
     if (id + overflow >= pages || (overflow + 1) * pageBytes > runBytesMax)
-      throw new BoltError({ path: this.path, page: id, what: `runs over ${overflow} more pages, beyond the file's ${pages}` });
+      throw new BoltFormatError({ path: this.path, page: id, what: `runs over ${overflow} more pages, beyond the file's ${pages}` });
     return this.#read(id * pageBytes, (overflow + 1) * pageBytes);
   }
 
@@ -147,21 +147,21 @@ export class BoltReader {
     const end = Math.min(at + Math.max(bytes, this.#ahead), this.sizeBytes);
     const window = Buffer.allocUnsafeSlow(end - at);
     const n = this.#file.read(window, at);
-    if (n !== window.length) throw new BoltError({ path: this.path, what: `the file ends at ${at + n}, within its pages` });
+    if (n !== window.length) throw new BoltFormatError({ path: this.path, what: `the file ends at ${at + n}, within its pages` });
     this.#window = window;
     this.#windowAt = at;
     return window.subarray(0, bytes);
   }
 }
 
-function readMeta(file: DiskFile, bytes: number): Meta {
+function readMeta(file: DiskFile, bytes: number): BoltMeta {
   const { path } = file;
-  const found: Meta[] = [];
+  const found: BoltMeta[] = [];
   let problem = 'not a bbolt file';
-  const look = (at: number): Meta | undefined => {
-    const b = Buffer.alloc(pageHeaderBytes + metaBytes);
+  const look = (at: number): BoltMeta | undefined => {
+    const b = Buffer.alloc(boltPageHeaderBytes + boltMetaBytes);
     if (at + b.length > bytes || file.read(b, at) !== b.length) return undefined;
-    const meta = decodeMeta(b, pageHeaderBytes);
+    const meta = decodeBoltMeta(b, boltPageHeaderBytes);
     if (typeof meta === 'string') {
       if (meta !== 'not a bbolt file') problem = meta;
       return undefined;
@@ -180,11 +180,11 @@ function readMeta(file: DiskFile, bytes: number): Meta {
   // If the first meta page is damaged, try all sizes.
   else for (let size = pageBytesMin; size <= pageBytesMax && found.length === 0; size *= 2) look(size);
   const meta = found.sort((a, b) => (a.txid < b.txid ? 1 : a.txid > b.txid ? -1 : 0))[0];
-  if (meta === undefined) throw new BoltError({ path, what: problem });
+  if (meta === undefined) throw new BoltFormatError({ path, what: problem });
   if (!Number.isSafeInteger(meta.pages) || meta.pages < 3 || meta.root < 2 || meta.root >= meta.pages)
-    throw new BoltError({ path, what: `a meta page with root ${meta.root} among ${meta.pages} pages` });
+    throw new BoltFormatError({ path, what: `a meta page with root ${meta.root} among ${meta.pages} pages` });
   if (meta.pages * meta.pageBytes > bytes)
-    throw new BoltError({ path, what: `the file is cut short: ${bytes} bytes for ${meta.pages} pages of ${meta.pageBytes}` });
+    throw new BoltFormatError({ path, what: `the file is cut short: ${bytes} bytes for ${meta.pages} pages of ${meta.pageBytes}` });
   return meta;
 }
 
@@ -221,7 +221,7 @@ class TreeCursor implements BoltCursor {
       if ('inline' in root) this.#push(0, root.inline, true);
       else this.#visit(root.page);
     } catch (error) {
-      this.#leaveOut(error);
+      this.#reportOrThrow(error);
       this.#stack.length = 0;
     }
   }
@@ -249,7 +249,7 @@ class TreeCursor implements BoltCursor {
         this.#stack.pop();
         continue;
       }
-      const at = pageHeaderBytes + elementBytes * frame.index++;
+      const at = boltPageHeaderBytes + boltElementHeaderBytes * frame.index++;
       const depth = this.#stack.length;
       try {
         if (frame.leaf) {
@@ -258,18 +258,18 @@ class TreeCursor implements BoltCursor {
         }
         this.#descend(frame, at);
       } catch (error) {
-        this.#leaveOut(error);
+        this.#reportOrThrow(error);
         this.#stack.length = depth;
       }
     }
   }
 
   /** Reports the error, or throws it if damage should end the walk. */
-  #leaveOut(error: unknown): void {
+  #reportOrThrow(error: unknown): void {
     const { onDamage, path } = this.#reader;
     if (onDamage === undefined) throw error;
-    if (error instanceof BoltError) onDamage(error);
-    else if (error instanceof DiskError) onDamage(new BoltError({ path, what: error.message }));
+    if (error instanceof BoltFormatError) onDamage(error);
+    else if (error instanceof DiskError) onDamage(new BoltFormatError({ path, what: error.message }));
     else throw error;
   }
 
@@ -279,10 +279,10 @@ class TreeCursor implements BoltCursor {
     const start = at + run.readUInt32LE(at + 4);
     const keyBytes = run.readUInt32LE(at + 8);
     const valueBytes = run.readUInt32LE(at + 12);
-    if (start < pageHeaderBytes + elementBytes * frame.count || start + keyBytes + valueBytes > run.length)
+    if (start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count || start + keyBytes + valueBytes > run.length)
       this.#fail(id, 'an entry that reaches beyond its page');
-    if (flags !== (this.#ofBuckets ? bucketLeafFlag : 0)) this.#fail(id, `an entry of kind ${flags} out of place`);
-    if (!this.#isBelow(run, start, keyBytes) || (this.#reader.onDamage !== undefined && this.#isAstray(frame, start, keyBytes)))
+    if (flags !== (this.#ofBuckets ? boltBucketLeafFlag : 0)) this.#fail(id, `an entry of kind ${flags} out of place`);
+    if (!this.#isBelow(run, start, keyBytes) || (this.#reader.onDamage !== undefined && this.#isOutOfOrder(frame, start, keyBytes)))
       this.#fail(id, 'keys out of order');
     this.bytes = run;
     this.keyAt = start;
@@ -295,9 +295,9 @@ class TreeCursor implements BoltCursor {
    * this one, but still follows the previous one. Without this check, one key that is too high
    * would exclude all keys after it.
    */
-  #isAstray({ run, index, count }: Frame, start: number, keyBytes: number): boolean {
+  #isOutOfOrder({ run, index, count }: Frame, start: number, keyBytes: number): boolean {
     if (index >= count) return false;
-    const at = pageHeaderBytes + elementBytes * index;
+    const at = boltPageHeaderBytes + boltElementHeaderBytes * index;
     const from = at + run.readUInt32LE(at + 4);
     const bytes = run.readUInt32LE(at + 8);
     if (from + bytes > run.length || !this.#isBelow(run, from, bytes)) return false;
@@ -321,7 +321,7 @@ class TreeCursor implements BoltCursor {
     const { run, id } = frame;
     const start = at + run.readUInt32LE(at);
     const keyBytes = run.readUInt32LE(at + 4);
-    if (start < pageHeaderBytes + elementBytes * frame.count || start + keyBytes > run.length)
+    if (start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count || start + keyBytes > run.length)
       this.#fail(id, 'an entry that reaches beyond its page');
     if (!this.#isBelow(run, start, keyBytes)) this.#fail(id, 'keys out of order');
     const key = run.subarray(start, start + keyBytes);
@@ -343,26 +343,26 @@ class TreeCursor implements BoltCursor {
   }
 
   #push(id: number, run: Buffer, inline: boolean): void {
-    if (run.length < pageHeaderBytes) this.#fail(id, 'an inline bucket that is too short');
+    if (run.length < boltPageHeaderBytes) this.#fail(id, 'an inline bucket that is too short');
     const flags = run.readUInt16LE(8);
     const count = run.readUInt16LE(10);
-    const leaf = flags === PageFlag.leaf;
-    if (!leaf && (flags !== PageFlag.branch || inline)) this.#fail(id, `neither leaf nor branch (flags ${flags})`);
-    if (pageHeaderBytes + elementBytes * count > run.length) this.#fail(id, `${count} entries, more than fit`);
+    const leaf = flags === BoltPageFlag.leaf;
+    if (!leaf && (flags !== BoltPageFlag.branch || inline)) this.#fail(id, `neither leaf nor branch (flags ${flags})`);
+    if (boltPageHeaderBytes + boltElementHeaderBytes * count > run.length) this.#fail(id, `${count} entries, more than fit`);
     if (!leaf && count === 0) this.#fail(id, 'a branch without children');
     if (this.#stack.length >= depthMax) this.#fail(id, 'the tree is too deep');
     this.#stack.push({ id, run, leaf, count, index: 0 });
   }
 
   #fail(page: number, what: string): never {
-    throw new BoltError({ path: this.#reader.path, page, what });
+    throw new BoltFormatError({ path: this.#reader.path, page, what });
   }
 }
 
 /** The first key of a page; undefined if it extends beyond the page. */
 function firstKey(frame: Frame): Uint8Array | undefined {
   const { run, leaf } = frame;
-  const start = pageHeaderBytes + run.readUInt32LE(pageHeaderBytes + (leaf ? 4 : 0));
-  const end = start + run.readUInt32LE(pageHeaderBytes + (leaf ? 8 : 4));
+  const start = boltPageHeaderBytes + run.readUInt32LE(boltPageHeaderBytes + (leaf ? 4 : 0));
+  const end = start + run.readUInt32LE(boltPageHeaderBytes + (leaf ? 8 : 4));
   return end > run.length ? undefined : run.subarray(start, end);
 }

@@ -3,13 +3,13 @@
  * count the pages, then to fill them. Only the current page, and the pieces that wait for the
  * reader, are in memory. The same content always gives the same bytes.
  */
-import { emptyBytes, utf8 } from '../../base/bytes.ts';
+import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
-import { bucketNames, type BackendView, type BucketName, CorruptError, type RowScan, type RowSize } from '../backend.ts';
-import { bucketLeafFlag, encodeMetaPage, pageBytes, writeU64 } from './format.ts';
+import { bucketNames, type BackendView, type BucketName, StoreCorruptError, type RowScan, type RowSize } from '../backend.ts';
+import { boltBucketLeafFlag, encodeBoltMetaPage, boltPageBytes, writeU64 } from './format.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from './revision-key.ts';
-import { TreeWriter, type BucketRoot, type PageOut } from './tree-writer.ts';
+import { BoltTreeWriter, type BoltBucketRoot, type BoltPageSink } from './tree-writer.ts';
 
 /**
  * Length of one slice on the event loop: this share of the time that other work took since the last
@@ -19,25 +19,25 @@ const sliceShare = 0.5;
 const sliceMinMs = 0.25;
 const sliceMaxMs = 2;
 /** Number of bytes between two looks at the clock: about 0.05 ms of work. */
-const bytesPerClockLook = 16 * 1024;
+const bytesPerClockCheck = 16 * 1024;
 /**
  * Number of rows that are counted between two looks at the clock: about the same time, or one block
  * read from the disk.
  */
-const rowsPerClockLook = 128;
+const rowsPerClockCheck = 128;
 /** Bytes of a small bucket's entries that are read at a time. */
 const entriesBytesMax = 8 * 1024;
 /** Cost of an entry in addition to its bytes, so that many small ones end a slice, too. */
 const entryCostBytes = 512;
 /** Size of the pieces in which pages are returned. */
-const pieceBytes = 64 * 1024;
+const chunkBytes = 64 * 1024;
 /** A slice ends early when this many bytes wait for the reader. */
 const readyBytesMax = 512 * 1024;
 /**
  * Number of returned pieces that are kept for reuse. Freeing memory outside the heap again and
  * again would trigger the garbage collector each time.
  */
-const sparePiecesMax = 8;
+const pooledChunksMax = 8;
 /**
  * Transaction ids of the two meta pages, relative to a given one. bbolt uses the page with the
  * higher id.
@@ -54,7 +54,7 @@ export class SnapshotClosedError extends Error {
 }
 
 /** The store gave other rows than it counts, so the snapshot would restore a wrong state. */
-export class RowCountError extends Error {
+export class RowCountMismatchError extends Error {
   readonly code = 'row-count';
 
   constructor(rows: { readonly read: number; readonly counted: number }) {
@@ -65,10 +65,10 @@ export class RowCountError extends Error {
 }
 
 /** The part of a store's view that a snapshot reads. With `rowCount`, it must get that many rows. */
-export type SnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'> & { readonly rowCount?: number };
+export type BoltSnapshotView = Pick<BackendView, 'rows' | 'entries' | 'entriesFrom' | 'release'> & { readonly rowCount?: number };
 
 /** The same view without the rows up to a revision. */
-export function newerRows(view: SnapshotView, after: number): SnapshotView {
+export function viewAfterRevision(view: BoltSnapshotView, after: number): BoltSnapshotView {
   return {
     rows: (options) => view.rows({ ...options, from: after + 1 }),
     entries: (bucket) => view.entries(bucket),
@@ -84,12 +84,12 @@ interface Layout {
 
 export class BoltSnapshot {
   readonly #clock: Pick<Clock, 'mono' | 'defer'>;
-  readonly #view: SnapshotView;
+  readonly #view: BoltSnapshotView;
   readonly #transaction: bigint;
-  readonly #damaged: ((error: CorruptError) => void) | undefined;
+  readonly #corrupt: ((error: StoreCorruptError) => void) | undefined;
   #layout: Promise<Layout> | undefined;
   #writing: Generator<void, Layout> | undefined;
-  #out: PieceOut | undefined;
+  #out: ChunkedPageSink | undefined;
   #scan: RowScan | undefined;
   #lastSliceEnd = Infinity;
   #ended = false;
@@ -100,12 +100,12 @@ export class BoltSnapshot {
    * should have; 0 by default. `damaged`: reports an unreadable row, which ends the snapshot.
    */
   constructor(options: {
-    readonly view: SnapshotView;
+    readonly view: BoltSnapshotView;
     readonly clock: Pick<Clock, 'mono' | 'defer'>;
     readonly transaction?: number | undefined;
-    readonly damaged?: (error: CorruptError) => void;
+    readonly damaged?: (error: StoreCorruptError) => void;
   }) {
-    this.#damaged = options.damaged;
+    this.#corrupt = options.damaged;
     this.#clock = options.clock;
     this.#view = options.view;
     this.#transaction = BigInt(options.transaction ?? 0);
@@ -117,7 +117,7 @@ export class BoltSnapshot {
    */
   async totalBytes(): Promise<number> {
     this.#layout ??= this.#plan();
-    return (await this.#layout).pages * pageBytes;
+    return (await this.#layout).pages * boltPageBytes;
   }
 
   /**
@@ -129,10 +129,10 @@ export class BoltSnapshot {
     const layout = await this.#layout;
     if (this.#closed) throw new SnapshotClosedError();
     if (this.#out === undefined) {
-      const out = new PieceOut();
+      const out = new ChunkedPageSink();
       for (const [id, txid] of txids.entries()) {
         out.take(1);
-        encodeMetaPage(id, { pageBytes, root: layout.root, pages: layout.pages, txid: this.#transaction + txid }).copy(out.memory(1));
+        encodeBoltMetaPage(id, { pageBytes: boltPageBytes, root: layout.root, pages: layout.pages, txid: this.#transaction + txid }).copy(out.memory(1));
       }
       this.#out = out;
       this.#writing = this.#write(out, true);
@@ -140,7 +140,7 @@ export class BoltSnapshot {
     const out = this.#out;
     const writing = this.#writing as Generator<void, Layout>;
     while (out.ready.length === 0 && !this.#ended) {
-      await this.#turn();
+      await this.#nextTurn();
       const step = this.#step(writing, () => out.readyBytes >= readyBytesMax);
       if (step === undefined) continue;
       invariant(step.root === layout.root && step.pages === layout.pages, 'both readings of the store give the same file', {
@@ -170,9 +170,9 @@ export class BoltSnapshot {
   }
 
   async #plan(): Promise<Layout> {
-    const work = this.#write(new PageCount(), false);
+    const work = this.#write(new PageCounter(), false);
     for (;;) {
-      await this.#turn();
+      await this.#nextTurn();
       const layout = this.#step(work, () => false);
       if (layout !== undefined) return layout;
     }
@@ -196,42 +196,42 @@ export class BoltSnapshot {
     try {
       return work.next();
     } catch (error) {
-      if (error instanceof CorruptError) this.#damaged?.(error);
+      if (error instanceof StoreCorruptError) this.#corrupt?.(error);
       throw error;
     }
   }
 
   /** Waits for another turn of the event loop. @throws SnapshotClosedError */
-  async #turn(): Promise<void> {
+  async #nextTurn(): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.defer(resolve));
     if (this.#closed) throw new SnapshotClosedError();
   }
 
   /** Yields where a slice may end. */
-  *#write(out: PageOut, copying: boolean): Generator<void, Layout> {
-    const roots: [string, BucketRoot][] = [];
+  *#write(out: BoltPageSink, copying: boolean): Generator<void, Layout> {
+    const roots: [string, BoltBucketRoot][] = [];
     for (const bucket of [...bucketNames, 'key' as const].sort()) {
-      const tree = new TreeWriter(out, { copying });
+      const tree = new BoltTreeWriter(out, { copying });
       if (bucket === 'key') yield* copying ? this.#addRows(tree) : this.#countRows(tree);
       else yield* this.#addEntries(tree, bucket);
       roots.push([bucket, tree.finish(true)]);
       yield;
     }
-    const tree = new TreeWriter(out, { copying });
+    const tree = new BoltTreeWriter(out, { copying });
     for (const [name, root] of roots) {
-      const key = utf8(name);
-      tree.add(key, key.length, 'inline' in root ? root.inline : bucketHeader(root.page), bucketLeafFlag);
+      const key = utf8Bytes(name);
+      tree.add(key, key.length, 'inline' in root ? root.inline : bucketHeader(root.page), boltBucketLeafFlag);
     }
     const root = tree.finish(false);
     invariant('page' in root, 'the root bucket has a page');
     return { root: root.page, pages: out.take(0) };
   }
 
-  *#addEntries(tree: TreeWriter, bucket: BucketName): Generator<void> {
+  *#addEntries(tree: BoltTreeWriter, bucket: BucketName): Generator<void> {
     const view = this.#view;
     let from: Uint8Array | undefined = emptyBytes;
     while (from !== undefined) {
-      const part: ReturnType<NonNullable<SnapshotView['entriesFrom']>> = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? {
+      const part: ReturnType<NonNullable<BoltSnapshotView['entriesFrom']>> = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? {
         entries: view.entries(bucket),
         next: undefined,
       };
@@ -239,7 +239,7 @@ export class BoltSnapshot {
       for (const [key, value] of part.entries) {
         tree.add(key, key.length, value);
         spent += key.length + value.length + entryCostBytes;
-        if (spent < bytesPerClockLook) continue;
+        if (spent < bytesPerClockCheck) continue;
         spent = 0;
         yield;
       }
@@ -248,7 +248,7 @@ export class BoltSnapshot {
     }
   }
 
-  *#addRows(tree: TreeWriter): Generator<void> {
+  *#addRows(tree: BoltTreeWriter): Generator<void> {
     const rows = (this.#scan = this.#view.rows({ lent: true, pauses: true }));
     const key = Buffer.alloc(tombstoneKeyBytes);
     let read = 0;
@@ -264,17 +264,17 @@ export class BoltSnapshot {
       writeRevisionKey(key, row.main, row.sub);
       tree.add(key, row.tombstone ? tombstoneKeyBytes : revisionKeyBytes, row.value);
       spent += row.value.length + entryCostBytes;
-      if (spent < bytesPerClockLook) continue;
+      if (spent < bytesPerClockCheck) continue;
       spent = 0;
       yield;
     }
     rows.close();
     this.#scan = undefined;
     const counted = this.#view.rowCount ?? read;
-    if (read !== counted) throw new RowCountError({ read, counted });
+    if (read !== counted) throw new RowCountMismatchError({ read, counted });
   }
 
-  *#countRows(tree: TreeWriter): Generator<void> {
+  *#countRows(tree: BoltTreeWriter): Generator<void> {
     const rows = (this.#scan = this.#view.rows({ lent: true, pauses: true }));
     const size: RowSize = { tombstone: false, bytes: 0 };
     let spent = 0;
@@ -285,7 +285,7 @@ export class BoltSnapshot {
         continue;
       }
       tree.count(size.tombstone ? tombstoneKeyBytes : revisionKeyBytes, size.bytes);
-      if (++spent < rowsPerClockLook) continue;
+      if (++spent < rowsPerClockCheck) continue;
       spent = 0;
       yield;
     }
@@ -310,7 +310,7 @@ function bucketHeader(page: number): Buffer {
 }
 
 /** The first pass only counts pages. */
-class PageCount implements PageOut {
+class PageCounter implements BoltPageSink {
   #next: number = txids.length;
 
   take(pages: number): number {
@@ -325,13 +325,13 @@ class PageCount implements PageOut {
 }
 
 /** The second pass fills pages, and gathers them in pieces. */
-class PieceOut implements PageOut {
+class ChunkedPageSink implements BoltPageSink {
   readonly ready: Buffer[] = [];
   readyBytes = 0;
   #next = 0;
-  #piece: Buffer = Buffer.from(emptyBytes);
+  #chunk: Buffer = Buffer.from(emptyBytes);
   #used = 0;
-  readonly #spare: ArrayBuffer[] = [];
+  readonly #pool: ArrayBuffer[] = [];
 
   take(pages: number): number {
     const id = this.#next;
@@ -340,29 +340,29 @@ class PieceOut implements PageOut {
   }
 
   memory(pages: number): Buffer {
-    const bytes = pages * pageBytes;
-    if (this.#used + bytes > this.#piece.length) {
+    const bytes = pages * boltPageBytes;
+    if (this.#used + bytes > this.#chunk.length) {
       this.end();
-      const spare = bytes <= pieceBytes ? this.#spare.pop() : undefined;
-      this.#piece = spare === undefined ? Buffer.allocUnsafeSlow(Math.max(pieceBytes, bytes)) : Buffer.from(spare);
+      const spare = bytes <= chunkBytes ? this.#pool.pop() : undefined;
+      this.#chunk = spare === undefined ? Buffer.allocUnsafeSlow(Math.max(chunkBytes, bytes)) : Buffer.from(spare);
     }
     const at = this.#used;
     this.#used += bytes;
-    return this.#piece.subarray(at, this.#used);
+    return this.#chunk.subarray(at, this.#used);
   }
 
   /** Makes the last piece available. */
   end(): void {
     if (this.#used === 0) return;
-    this.ready.push(this.#piece.subarray(0, this.#used));
+    this.ready.push(this.#chunk.subarray(0, this.#used));
     this.readyBytes += this.#used;
     this.#used = 0;
-    this.#piece = Buffer.from(emptyBytes);
+    this.#chunk = Buffer.from(emptyBytes);
   }
 
   giveBack(piece: Uint8Array): void {
     const { buffer } = piece;
-    if (buffer instanceof ArrayBuffer && buffer.byteLength === pieceBytes && this.#spare.length < sparePiecesMax) this.#spare.push(buffer);
+    if (buffer instanceof ArrayBuffer && buffer.byteLength === chunkBytes && this.#pool.length < pooledChunksMax) this.#pool.push(buffer);
   }
 
   shift(): Buffer | undefined {

@@ -1,8 +1,8 @@
 /** Reads etcd's store from a bbolt file: its rows and small buckets. */
-import type { BackendView, BucketName, Row, RowScan } from '../backend.ts';
+import type { BackendView, BucketName, RevisionRow, RowScan } from '../backend.ts';
 import { bucketNames } from '../backend.ts';
-import { type BoltCursor, BoltError, type BoltReader } from './bolt-reader.ts';
-import { isRevisionKey, revisionMain, revisionSub, tombstoneKeyBytes } from './revision-key.ts';
+import { type BoltCursor, BoltFormatError, type BoltReader } from './bolt-reader.ts';
+import { isRevisionKey, readRevisionKeyMain, readRevisionKeySub, tombstoneKeyBytes } from './revision-key.ts';
 
 /**
  * The highest revision, and the highest number within a transaction, that the revision log can
@@ -36,7 +36,7 @@ export class BoltStore implements StoreContent {
     return this.reader.buckets.filter((name) => !known.includes(name));
   }
 
-  /** @throws BoltError  for an entry that is not a row */
+  /** @throws BoltFormatError  for an entry that is not a row */
   rows(): RowScan {
     return new BoltRows(this.reader);
   }
@@ -56,38 +56,38 @@ export class BoltStore implements StoreContent {
 
 class BoltRows implements RowScan {
   readonly #path: string;
-  readonly #onDamage: BoltReader['onDamage'];
+  readonly #onCorruption: BoltReader['onDamage'];
   readonly #cursor: ReturnType<BoltReader['cursor']>;
   #main = 1;
   #sub = 0;
 
   constructor(reader: BoltReader) {
     this.#path = reader.path;
-    this.#onDamage = reader.onDamage;
+    this.#onCorruption = reader.onDamage;
     this.#cursor = reader.cursor('key');
   }
 
-  next(): Row | undefined {
+  next(): RevisionRow | undefined {
     const cursor = this.#cursor;
     while (cursor?.next() === true) {
       const row = this.#read(cursor);
-      if (!(row instanceof BoltError)) return row;
-      if (this.#onDamage === undefined) throw row;
-      this.#onDamage(row);
+      if (!(row instanceof BoltFormatError)) return row;
+      if (this.#onCorruption === undefined) throw row;
+      this.#onCorruption(row);
     }
     return undefined;
   }
 
   /** The row at the cursor, or the reason why the entry is not one. */
-  #read(cursor: BoltCursor): Row | BoltError {
+  #read(cursor: BoltCursor): RevisionRow | BoltFormatError {
     const { bytes, keyAt, keyBytes, value } = cursor;
     if (!isRevisionKey(bytes, keyAt, keyBytes)) return this.#error(`${Buffer.from(cursor.key).toString('hex')} is no revision`);
-    const main = revisionMain(bytes, keyAt);
-    const sub = revisionSub(bytes, keyAt);
+    const main = readRevisionKeyMain(bytes, keyAt);
+    const sub = readRevisionKeySub(bytes, keyAt);
     const tombstone = keyBytes === tombstoneKeyBytes;
     if (main < this.#main || main > mainMax || sub > subMax || (main === this.#main && sub <= this.#sub))
       return this.#error(`revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`);
-    if (!isRowValue(value, tombstone)) return this.#error(`revision ${main}.${sub} is no stored key`);
+    if (!isEncodedKeyValue(value, tombstone)) return this.#error(`revision ${main}.${sub} is no stored key`);
     this.#main = main;
     this.#sub = sub;
     return { main, sub, tombstone, value };
@@ -95,8 +95,8 @@ class BoltRows implements RowScan {
 
   close(): void {}
 
-  #error(what: string): BoltError {
-    return new BoltError({ path: this.#path, what: `bucket key: ${what}` });
+  #error(what: string): BoltFormatError {
+    return new BoltFormatError({ path: this.#path, what: `bucket key: ${what}` });
   }
 }
 
@@ -105,7 +105,7 @@ class BoltRows implements RowScan {
  * version, value and lease, in this order, and nothing else. A tombstone has only the key. An empty
  * row is valid, too: a restore with a revision bump leaves one.
  */
-export function isRowValue(b: Uint8Array, tombstone: boolean): boolean {
+export function isEncodedKeyValue(b: Uint8Array, tombstone: boolean): boolean {
   let at = 0;
   let before = 0;
   while (at < b.length) {

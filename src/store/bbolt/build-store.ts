@@ -11,7 +11,7 @@ import { BoltReader } from './bolt-reader.ts';
 import { BoltStore } from './bolt-store.ts';
 import { importBolt } from './import-bolt.ts';
 
-export interface BuildStoreOptions {
+export interface BuildStoreFromBoltOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
@@ -24,7 +24,7 @@ export interface BuildStoreOptions {
   readonly sliceMs?: number;
 }
 
-export async function buildStore({ disk, clock, log, from, to, sliceMs }: BuildStoreOptions): Promise<void> {
+export async function buildStoreFromBolt({ disk, clock, log, from, to, sliceMs }: BuildStoreFromBoltOptions): Promise<void> {
   const file = disk.open(from, { write: false });
   try {
     const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log, dir: to }, { inSlices: sliceMs === undefined });

@@ -18,14 +18,14 @@
  * number are set, no freelist is stored, and all pages without a reference are free. That is what
  * etcd does on Linux.
  */
-export const pageBytes = 4096;
-export const pageHeaderBytes = 16;
-export const elementBytes = 16;
-export const bucketHeaderBytes = 16;
-export const metaBytes = 64;
+export const boltPageBytes = 4096;
+export const boltPageHeaderBytes = 16;
+export const boltElementHeaderBytes = 16;
+export const boltBucketHeaderBytes = 16;
+export const boltMetaBytes = 64;
 
-export const PageFlag = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
-export const bucketLeafFlag = 0x01;
+export const BoltPageFlag = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
+export const boltBucketLeafFlag = 0x01;
 
 const magic = 0xed0cdaed;
 const version = 2;
@@ -33,7 +33,7 @@ const checksumAt = 56;
 /** Marks a file whose freelist is not stored. */
 const noFreelist = 0xffffffffffffffffn;
 
-export interface Meta {
+export interface BoltMeta {
   readonly pageBytes: number;
   readonly root: number;
   /** Number of the first page after those in use. */
@@ -41,7 +41,7 @@ export interface Meta {
   readonly txid: bigint;
 }
 
-export function writePageHeader(
+export function writeBoltPageHeader(
   b: Buffer,
   at: number,
   page: { readonly id: number; readonly flags: number; readonly count: number; readonly overflow: number },
@@ -53,10 +53,10 @@ export function writePageHeader(
 }
 
 /** Encodes a whole meta page. */
-export function encodeMetaPage(id: number, meta: Meta): Buffer {
+export function encodeBoltMetaPage(id: number, meta: BoltMeta): Buffer {
   const b = Buffer.alloc(meta.pageBytes);
-  writePageHeader(b, 0, { id, flags: PageFlag.meta, count: 0, overflow: 0 });
-  const at = pageHeaderBytes;
+  writeBoltPageHeader(b, 0, { id, flags: BoltPageFlag.meta, count: 0, overflow: 0 });
+  const at = boltPageHeaderBytes;
   b.writeUInt32LE(magic, at);
   b.writeUInt32LE(version, at + 4);
   b.writeUInt32LE(meta.pageBytes, at + 8);
@@ -69,14 +69,14 @@ export function encodeMetaPage(id: number, meta: Meta): Buffer {
 }
 
 /** Why bytes are not a meta page. */
-export type MetaProblem = 'not a bbolt file' | 'unknown version' | 'wrong checksum';
+export type BoltMetaProblem = 'not a bbolt file' | 'unknown version' | 'wrong checksum';
 
 /**
  * Reads the meta data at `at`, which follow the page header. Values beyond 2^53 are inexact, and
  * fail later checks.
  */
-export function decodeMeta(b: Buffer, at: number): Meta | MetaProblem {
-  if (at + metaBytes > b.length || b.readUInt32LE(at) !== magic) return 'not a bbolt file';
+export function decodeBoltMeta(b: Buffer, at: number): BoltMeta | BoltMetaProblem {
+  if (at + boltMetaBytes > b.length || b.readUInt32LE(at) !== magic) return 'not a bbolt file';
   if (b.readUInt32LE(at + 4) !== version) return 'unknown version';
   if (b.readBigUInt64LE(at + checksumAt) !== fnv1a64(b, at, at + checksumAt)) return 'wrong checksum';
   return { pageBytes: b.readUInt32LE(at + 8), root: readU64(b, at + 16), pages: readU64(b, at + 40), txid: b.readBigUInt64LE(at + 48) };

@@ -4,38 +4,38 @@
  * loop. After a crash, the build starts again from the beginning.
  */
 import type { Clock } from '../../base/clock.ts';
-import { bucketNames, type BackendBuilder, type BucketName, type Row } from '../backend.ts';
-import { BoltError } from './bolt-reader.ts';
+import { bucketNames, type BackendBuilder, type BucketName, type RevisionRow } from '../backend.ts';
+import { BoltFormatError } from './bolt-reader.ts';
 import type { StoreContent } from './bolt-store.ts';
 
 /** Time that one slice may take on the event loop. */
 const sliceMs = 2;
 /** Rows between two checks of the clock: about 0.2 ms. */
-const rowsPerClockLook = 32;
+const rowsPerClockCheck = 32;
 /** A large row counts as one row for each this many bytes. */
 const bytesPerRow = 2048;
 
-export interface ImportOptions {
+export interface BoltImportOptions {
   readonly clock: Pick<Clock, 'mono' | 'defer'>;
   /** Length of one slice, ms. A tool with nothing else to do uses longer ones. */
   readonly sliceMs?: number;
   /** Returns another value for an entry of a small bucket, or undefined to omit the entry. */
   readonly entry?: (bucket: BucketName, key: Uint8Array, value: Uint8Array) => Uint8Array | undefined;
-  /** Called between slices; returning true ends the import with `ImportCancelled`. */
+  /** Called between slices; returning true ends the import with `ImportCancelledError`. */
   readonly cancelled?: () => boolean;
   /** Called after each slice with the total size of the rows so far. */
   readonly progress?: (bytes: number) => void;
 }
 
-export interface Imported {
+export interface BoltImportResult {
   readonly rows: number;
   /** Total size of the rows' values. */
   readonly bytes: number;
   /** The newest row; undefined if there are none. */
-  readonly last: Pick<Row, 'main' | 'sub'> | undefined;
+  readonly last: Pick<RevisionRow, 'main' | 'sub'> | undefined;
 }
 
-export class ImportCancelled extends Error {
+export class ImportCancelledError extends Error {
   readonly code = 'import-cancelled';
 }
 
@@ -43,26 +43,26 @@ export class ImportCancelled extends Error {
  * Copies everything, but does not call the builder's `finish`: the caller may add more. @throws
  * BoltError, ImportCancelled, DiskError
  */
-export async function importBolt(store: StoreContent, builder: BackendBuilder, options: ImportOptions): Promise<Imported> {
+export async function importBolt(store: StoreContent, builder: BackendBuilder, options: BoltImportOptions): Promise<BoltImportResult> {
   const { clock } = options;
-  const result = { rows: 0, bytes: 0, last: undefined as Imported['last'] };
-  const work = copy(store, builder, options, result);
+  const result = { rows: 0, bytes: 0, last: undefined as BoltImportResult['last'] };
+  const work = copyStoreContent(store, builder, options, result);
   for (;;) {
     const until = clock.mono() + (options.sliceMs ?? sliceMs);
     do if (work.next().done === true) return result;
     while (clock.mono() < until);
     options.progress?.(result.bytes);
     await new Promise<void>((resolve) => clock.defer(resolve));
-    if (options.cancelled?.() === true) throw new ImportCancelled('the import was cancelled');
+    if (options.cancelled?.() === true) throw new ImportCancelledError('the import was cancelled');
   }
 }
 
 /** Yields where a slice may end. */
-function* copy(
+function* copyStoreContent(
   store: StoreContent,
   builder: BackendBuilder,
-  options: ImportOptions,
-  result: { rows: number; bytes: number; last: Imported['last'] },
+  options: BoltImportOptions,
+  result: { rows: number; bytes: number; last: BoltImportResult['last'] },
 ): Generator<void> {
   let spent = 0;
   for (const bucket of bucketNames) {
@@ -70,7 +70,7 @@ function* copy(
       if (bucket === 'meta') checkMeta(store, key, value);
       const kept = options.entry === undefined ? value : options.entry(bucket, key, value);
       if (kept !== undefined) builder.addEntry(bucket, key, kept);
-      if (++spent < rowsPerClockLook) continue;
+      if (++spent < rowsPerClockCheck) continue;
       spent = 0;
       yield;
     }
@@ -82,7 +82,7 @@ function* copy(
     result.bytes += row.value.length;
     result.last = row;
     spent += 1 + Math.floor(row.value.length / bytesPerRow);
-    if (spent < rowsPerClockLook) continue;
+    if (spent < rowsPerClockCheck) continue;
     spent = 0;
     yield;
   }
@@ -92,5 +92,5 @@ function* copy(
 function checkMeta(store: StoreContent, key: Uint8Array, value: Uint8Array): void {
   const name = Buffer.from(key).toString('latin1');
   const wrong = (name === 'consistent_index' || name === 'term') && (value.length !== 8 || value[0] !== 0 || (value[1] as number) > 0x1f);
-  if (wrong) throw new BoltError({ path: store.path, what: `bucket meta: ${name} is no raft index or term` });
+  if (wrong) throw new BoltFormatError({ path: store.path, what: `bucket meta: ${name} is no raft index or term` });
 }

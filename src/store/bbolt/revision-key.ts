@@ -20,7 +20,7 @@ export function writeRevisionKey(b: Buffer, main: number, sub: number): void {
   b[17] = tombstoneMark;
 }
 
-export function revisionKey(main: number, sub: number): Buffer {
+export function encodeRevisionKey(main: number, sub: number): Buffer {
   const b = Buffer.alloc(tombstoneKeyBytes);
   writeRevisionKey(b, main, sub);
   return b.subarray(0, revisionKeyBytes);
@@ -40,11 +40,11 @@ export function isRevisionKey(b: Uint8Array, at: number, bytes: number): boolean
   return Number.isSafeInteger(u64At(b, at)) && Number.isSafeInteger(u64At(b, at + 9));
 }
 
-export function revisionMain(b: Uint8Array, at: number): number {
+export function readRevisionKeyMain(b: Uint8Array, at: number): number {
   return u64At(b, at);
 }
 
-export function revisionSub(b: Uint8Array, at: number): number {
+export function readRevisionKeySub(b: Uint8Array, at: number): number {
   return u64At(b, at + 9);
 }
 

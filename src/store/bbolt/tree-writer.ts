@@ -7,7 +7,7 @@
  * page except the root gets at least two.
  */
 import { invariant } from '../../base/invariant.ts';
-import { bucketHeaderBytes, elementBytes, pageBytes, PageFlag, pageHeaderBytes, writePageHeader, writeU64 } from './format.ts';
+import { boltBucketHeaderBytes, boltElementHeaderBytes, boltPageBytes, BoltPageFlag, boltPageHeaderBytes, writeBoltPageHeader, writeU64 } from './format.ts';
 
 /**
  * Minimum number of children of a branch page, even if their keys are so long that the page needs
@@ -15,10 +15,10 @@ import { bucketHeaderBytes, elementBytes, pageBytes, PageFlag, pageHeaderBytes, 
  */
 const branchChildrenMin = 4;
 /** Size up to which bbolt keeps a bucket inside its parent: a quarter of a page. */
-const inlineBytesMax = pageBytes / 4;
+const inlineBytesMax = boltPageBytes / 4;
 
 /** Receives the pages. */
-export interface PageOut {
+export interface BoltPageSink {
   /** Assigns the next page ids to `pages` consecutive pages. */
   take(pages: number): number;
   /**
@@ -29,7 +29,7 @@ export interface PageOut {
 }
 
 /** A finished bucket: the number of its root page, or its content if it is small. */
-export type BucketRoot = { readonly page: number } | { readonly inline: Buffer };
+export type BoltBucketRoot = { readonly page: number } | { readonly inline: Buffer };
 
 interface Level {
   keys: Buffer[];
@@ -39,13 +39,13 @@ interface Level {
   bytes: number;
 }
 
-export class TreeWriter {
-  readonly #out: PageOut;
+export class BoltTreeWriter {
+  readonly #out: BoltPageSink;
   readonly #levels: Level[] = [];
   #leaves = 0;
 
   // The current leaf: its keys and values one after another, and the sizes of its elements.
-  #data = Buffer.allocUnsafeSlow(pageBytes);
+  #data = Buffer.allocUnsafeSlow(boltPageBytes);
   #used = 0;
   #count = 0;
   readonly #flags: number[] = [];
@@ -55,7 +55,7 @@ export class TreeWriter {
   /** False if pages are only counted. */
   readonly #copying: boolean;
 
-  constructor(out: PageOut, options: { readonly copying: boolean }) {
+  constructor(out: BoltPageSink, options: { readonly copying: boolean }) {
     this.#out = out;
     this.#copying = options.copying;
   }
@@ -90,22 +90,22 @@ export class TreeWriter {
   }
 
   #fits(size: number): boolean {
-    const before = pageHeaderBytes + elementBytes * this.#count + this.#used;
+    const before = boltPageHeaderBytes + boltElementHeaderBytes * this.#count + this.#used;
     // A large element takes several pages; the following elements fill the last of them.
-    const room = Math.ceil(before / pageBytes) * pageBytes;
-    return before + elementBytes + size <= room;
+    const room = Math.ceil(before / boltPageBytes) * boltPageBytes;
+    return before + boltElementHeaderBytes + size <= room;
   }
 
   /**
    * Writes the last pages. With `inline`, a small bucket without nested buckets gets no page of its
    * own.
    */
-  finish(inline: boolean): BucketRoot {
+  finish(inline: boolean): BoltBucketRoot {
     if (inline && this.#leaves === 0) {
-      const size = pageHeaderBytes + elementBytes * this.#count + this.#used;
+      const size = boltPageHeaderBytes + boltElementHeaderBytes * this.#count + this.#used;
       if (size <= inlineBytesMax) {
-        const b = Buffer.alloc(bucketHeaderBytes + size);
-        if (this.#copying) this.#writeLeaf(b.subarray(bucketHeaderBytes), 0, 0);
+        const b = Buffer.alloc(boltBucketHeaderBytes + size);
+        if (this.#copying) this.#writeLeaf(b.subarray(boltBucketHeaderBytes), 0, 0);
         return { inline: b };
       }
     }
@@ -123,8 +123,8 @@ export class TreeWriter {
   }
 
   #endLeaf(): void {
-    const size = pageHeaderBytes + elementBytes * this.#count + this.#used;
-    const pages = Math.ceil(size / pageBytes);
+    const size = boltPageHeaderBytes + boltElementHeaderBytes * this.#count + this.#used;
+    const pages = Math.ceil(size / boltPageBytes);
     const id = this.#out.take(pages);
     const memory = this.#out.memory(pages);
     if (memory !== undefined) this.#writeLeaf(memory, id, pages - 1);
@@ -136,9 +136,9 @@ export class TreeWriter {
 
   #writeLeaf(b: Buffer, id: number, overflow: number): void {
     const n = this.#count;
-    writePageHeader(b, 0, { id, flags: PageFlag.leaf, count: n, overflow });
-    let at = pageHeaderBytes;
-    let data = pageHeaderBytes + elementBytes * n;
+    writeBoltPageHeader(b, 0, { id, flags: BoltPageFlag.leaf, count: n, overflow });
+    let at = boltPageHeaderBytes;
+    let data = boltPageHeaderBytes + boltElementHeaderBytes * n;
     for (let i = 0; i < n; i++) {
       const ksize = this.#keySizes[i] as number;
       const vsize = this.#valueSizes[i] as number;
@@ -146,7 +146,7 @@ export class TreeWriter {
       b.writeUInt32LE(data - at, at + 4);
       b.writeUInt32LE(ksize, at + 8);
       b.writeUInt32LE(vsize, at + 12);
-      at += elementBytes;
+      at += boltElementHeaderBytes;
       data += ksize + vsize;
     }
     this.#data.copy(b, at, 0, this.#used);
@@ -154,10 +154,10 @@ export class TreeWriter {
   }
 
   #addChild(depth: number, key: Buffer, page: number): void {
-    const level = (this.#levels[depth] ??= { keys: [], pages: [], fit: 0, bytes: pageHeaderBytes });
+    const level = (this.#levels[depth] ??= { keys: [], pages: [], fit: 0, bytes: boltPageHeaderBytes });
     level.keys.push(key);
     level.pages.push(page);
-    fill(level);
+    countFittingChildren(level);
     // There are two more children than fit in a page, which is enough for another page, whatever
     // follows.
     if (level.pages.length - level.fit >= 2) this.#endBranch(depth, level.fit);
@@ -170,23 +170,23 @@ export class TreeWriter {
     const keys = level.keys.splice(0, n);
     const children = level.pages.splice(0, n);
     level.fit = 0;
-    level.bytes = pageHeaderBytes;
-    fill(level);
-    let size = pageHeaderBytes;
-    for (const key of keys) size += elementBytes + key.length;
-    const pages = Math.ceil(size / pageBytes);
+    level.bytes = boltPageHeaderBytes;
+    countFittingChildren(level);
+    let size = boltPageHeaderBytes;
+    for (const key of keys) size += boltElementHeaderBytes + key.length;
+    const pages = Math.ceil(size / boltPageBytes);
     const id = this.#out.take(pages);
     const b = this.#out.memory(pages);
     if (b !== undefined) {
-      writePageHeader(b, 0, { id, flags: PageFlag.branch, count: n, overflow: pages - 1 });
-      let at = pageHeaderBytes;
-      let data = pageHeaderBytes + elementBytes * n;
+      writeBoltPageHeader(b, 0, { id, flags: BoltPageFlag.branch, count: n, overflow: pages - 1 });
+      let at = boltPageHeaderBytes;
+      let data = boltPageHeaderBytes + boltElementHeaderBytes * n;
       for (const [i, key] of keys.entries()) {
         b.writeUInt32LE(data - at, at);
         b.writeUInt32LE(key.length, at + 4);
         writeU64(b, at + 8, children[i] as number);
         key.copy(b, data);
-        at += elementBytes;
+        at += boltElementHeaderBytes;
         data += key.length;
       }
       b.fill(0, data);
@@ -195,17 +195,17 @@ export class TreeWriter {
   }
 
   #grow(bytes: number): void {
-    const larger = Buffer.allocUnsafeSlow(Math.ceil((bytes + pageHeaderBytes + elementBytes) / pageBytes) * pageBytes);
+    const larger = Buffer.allocUnsafeSlow(Math.ceil((bytes + boltPageHeaderBytes + boltElementHeaderBytes) / boltPageBytes) * boltPageBytes);
     this.#data.copy(larger, 0, 0, this.#used);
     this.#data = larger;
   }
 }
 
 /** Counts the children that still fit in the first page. */
-function fill(level: Level): void {
+function countFittingChildren(level: Level): void {
   for (; level.fit < level.keys.length; level.fit++) {
-    const bytes = level.bytes + elementBytes + (level.keys[level.fit] as Buffer).length;
-    if (bytes > pageBytes && level.fit >= branchChildrenMin) return;
+    const bytes = level.bytes + boltElementHeaderBytes + (level.keys[level.fit] as Buffer).length;
+    if (bytes > boltPageBytes && level.fit >= branchChildrenMin) return;
     level.bytes = bytes;
   }
 }

@@ -1,13 +1,13 @@
 /** Cursors over the versions of keys that were visible at one revision. */
 import { copyBytes, emptyBytes } from '../../base/bytes.ts';
 import type { KeyRange, VersionCursor } from '../backend.ts';
-import { type VersionList, versionsAtOnce } from '../version-list.ts';
+import { type VersionList, versionBatchMax } from '../version-list.ts';
 import type { KeyIndex } from './key-index.ts';
-import type { LeafReader } from './leaf-reader.ts';
-import type { Looks, MergedCells } from './merged-cells.ts';
-import { cellFlag, revisionMax, subMax } from './page-format.ts';
-import type { Tree } from './tree.ts';
-import { type IndexVersion, versionAt } from './version-cell.ts';
+import type { IndexLeafReader } from './leaf-reader.ts';
+import type { KeyScanBudget, MergedCellCursor } from './merged-cells.ts';
+import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import type { IndexBTree } from './tree.ts';
+import { type IndexVersion, readCellVersion } from './version-cell.ts';
 
 /**
  * Number of cells of one key that a cursor skips before it searches instead. A search costs about
@@ -19,11 +19,11 @@ const stepsMax = 10;
  * Number of keys that a cursor looks at in one call if it may pause: some 0.2 ms, or 2 ms if their
  * pages have to be read.
  */
-const looksMax = 1024;
+const keysPerCallMax = 1024;
 
 const noVersion: IndexVersion = { main: 0, sub: 0, tombstone: false, segment: 0, position: 0, size: 0 };
 
-export class PointCursor implements VersionCursor {
+export class SingleKeyCursor implements VersionCursor {
   readonly #index: KeyIndex;
   readonly #rev: number;
   #done = false;
@@ -53,16 +53,16 @@ export class PointCursor implements VersionCursor {
   }
 }
 
-export class ForwardCursor implements VersionCursor {
+export class KeyRangeCursor implements VersionCursor {
   readonly #index: KeyIndex;
-  #tree: Tree;
+  #tree: IndexBTree;
   readonly #end: Uint8Array;
   readonly #rev: number;
   #key: Buffer;
   #keyBytes: number;
   version: IndexVersion = noVersion;
   /** The revision from which the next search starts within `#key`; −1 = after the key. */
-  #from = revisionMax;
+  #from = mainRevisionSentinel;
   #leaf = 0;
   #cell = 0;
   /** Value of `mutations` when the position was found; −1 = the position is unknown. */
@@ -70,8 +70,8 @@ export class ForwardCursor implements VersionCursor {
   readonly #path = new Int32Array(32);
   #depth = 0;
   #done = false;
-  readonly #looksMax: number;
-  readonly #looks: Looks = { left: 0 };
+  readonly #scanBudgetMax: number;
+  readonly #scanBudget: KeyScanBudget = { left: 0 };
   isPaused = false;
   /** The key with which a paused cursor continues; undefined = after the last version. */
   pausedAt: Buffer | undefined;
@@ -80,7 +80,7 @@ export class ForwardCursor implements VersionCursor {
 
   constructor(index: KeyIndex, range: KeyRange, rev: number, pauses: boolean) {
     this.#index = index;
-    this.#looksMax = pauses ? looksMax : Infinity;
+    this.#scanBudgetMax = pauses ? keysPerCallMax : Infinity;
     this.#tree = index.keyTree;
     this.#key = Buffer.allocUnsafe(Math.max(64, range.key.length));
     this.#key.set(range.key);
@@ -101,7 +101,7 @@ export class ForwardCursor implements VersionCursor {
       this.#endOrPause(this.#tree);
       return false;
     }
-    this.version = versionAt(this.#tree);
+    this.version = readCellVersion(this.#tree);
     this.#leave();
     return true;
   }
@@ -111,7 +111,7 @@ export class ForwardCursor implements VersionCursor {
     list.count = 0;
     this.#begin();
     if (this.#done || max <= 0) return;
-    const wanted = Math.min(max, versionsAtOnce);
+    const wanted = Math.min(max, versionBatchMax);
     if (this.#index.hasRuns) {
       this.#fillMerged(list, wanted);
       return;
@@ -130,13 +130,13 @@ export class ForwardCursor implements VersionCursor {
   }
 
   #begin(): void {
-    this.#looks.left = this.#looksMax;
+    this.#scanBudget.left = this.#scanBudgetMax;
     this.isPaused = false;
   }
 
   /** Called when no version was found. `at`: the next key, if there is one. */
-  #endOrPause(at: Tree | LeafReader): void {
-    this.isPaused = this.#looks.left < 0;
+  #endOrPause(at: IndexBTree | IndexLeafReader): void {
+    this.isPaused = this.#scanBudget.left < 0;
     this.#done = !this.isPaused;
     if (!this.isPaused) return;
     this.pausedAt = at.key();
@@ -144,8 +144,8 @@ export class ForwardCursor implements VersionCursor {
   }
 
   /** Called when fewer versions were found than wanted. `at`: the next key, if there is one. */
-  #endFill(list: VersionList, at: Tree | LeafReader): void {
-    if (this.#looks.left >= 0 || list.count === 0) {
+  #endFill(list: VersionList, at: IndexBTree | IndexLeafReader): void {
+    if (this.#scanBudget.left >= 0 || list.count === 0) {
       this.#endOrPause(at);
       return;
     }
@@ -156,25 +156,25 @@ export class ForwardCursor implements VersionCursor {
 
   // The same for several key trees.
 
-  #enterMerged(): MergedCells {
+  #enterMerged(): MergedCellCursor {
     const at = this.pausedAt;
-    return at === undefined ? this.#index.enterMerged(this, this.key, this.#from) : this.#index.enterMerged(this, at, revisionMax);
+    return at === undefined ? this.#index.enterMerged(this, this.key, this.#from) : this.#index.enterMerged(this, at, mainRevisionSentinel);
   }
 
   #nextMerged(): boolean {
     const cells = this.#enterMerged();
-    if (!cells.toVisible(this.#rev, this.#end, this.#looks)) {
+    if (!cells.toVisible(this.#rev, this.#end, this.#scanBudget)) {
       this.#endOrPause(cells.current);
       return false;
     }
-    this.version = versionAt(cells.current);
+    this.version = readCellVersion(cells.current);
     this.#leaveMerged(cells);
     return true;
   }
 
   #fillMerged(list: VersionList, wanted: number): void {
     const cells = this.#enterMerged();
-    while (cells.toVisible(this.#rev, this.#end, this.#looks)) {
+    while (cells.toVisible(this.#rev, this.#end, this.#scanBudget)) {
       const t = cells.current;
       const p = t.payload;
       const v = t.view;
@@ -188,7 +188,7 @@ export class ForwardCursor implements VersionCursor {
     this.#endFill(list, cells.current);
   }
 
-  #leaveMerged(cells: MergedCells): void {
+  #leaveMerged(cells: MergedCellCursor): void {
     this.#setKey(cells.current);
     this.#mutations = -1;
     this.#index.leaveMerged(this);
@@ -205,7 +205,7 @@ export class ForwardCursor implements VersionCursor {
     }
     this.#tree = t;
     this.#mutations = -1;
-    return this.pausedAt === undefined ? t.seek(this.key, this.#from, subMax) : t.seek(this.pausedAt, revisionMax, subMax);
+    return this.pausedAt === undefined ? t.seek(this.key, this.#from, subRevisionSentinel) : t.seek(this.pausedAt, mainRevisionSentinel, subRevisionSentinel);
   }
 
   /**
@@ -215,16 +215,16 @@ export class ForwardCursor implements VersionCursor {
   #visible(there: boolean): boolean {
     const t = this.#tree;
     for (;;) {
-      if (!there || !this.#isInside(t) || this.#looks.left-- === 0) return false;
+      if (!there || !this.#isInside(t) || this.#scanBudget.left-- === 0) return false;
       // Go to the version that was visible at the revision, or to the next key, whose versions are
       // then checked in turn.
       if (t.main > this.#rev) there = this.#olderVersion();
-      else if ((t.flags & cellFlag.tombstone) !== 0) there = this.#nextKey();
+      else if ((t.flags & indexCellFlag.tombstone) !== 0) there = this.#nextKey();
       else return true;
     }
   }
 
-  #isInside(t: Tree): boolean {
+  #isInside(t: IndexBTree): boolean {
     if (this.#end.length === 0 || this.#leafInside === t.leaf) return true;
     if (t.leafIsBefore(this.#end)) {
       this.#leafInside = t.leaf;
@@ -234,7 +234,7 @@ export class ForwardCursor implements VersionCursor {
   }
 
   /** Sets the key after which the next search starts. */
-  #setKey(t: Tree | LeafReader): void {
+  #setKey(t: IndexBTree | IndexLeafReader): void {
     this.#keyBytes = t.keyBytes;
     if (this.#keyBytes > this.#key.length) this.#key = Buffer.allocUnsafe(this.#keyBytes * 2);
     t.copyKey(this.#key);
@@ -258,9 +258,9 @@ export class ForwardCursor implements VersionCursor {
     const t = this.#tree;
     for (let i = 0; i < stepsMax; i++) {
       if (!t.step()) return false;
-      if (t.flags & cellFlag.newest || t.main <= this.#rev) return true;
+      if (t.flags & indexCellFlag.newest || t.main <= this.#rev) return true;
     }
-    return t.seek(t.key(), this.#rev, subMax);
+    return t.seek(t.key(), this.#rev, subRevisionSentinel);
   }
 
   /** Goes from any version of a key to the newest version of the next key. */
@@ -268,7 +268,7 @@ export class ForwardCursor implements VersionCursor {
     const t = this.#tree;
     for (let i = 0; i < stepsMax; i++) {
       if (!t.step()) return false;
-      if (t.flags & cellFlag.newest) return true;
+      if (t.flags & indexCellFlag.newest) return true;
     }
     return t.seek(t.key(), -1, 0);
   }

@@ -3,15 +3,15 @@
  * searches its key before it adds a version, and so does not search the runs twice.
  */
 import type { Revision } from '../backend.ts';
-import type { Cell } from './cell.ts';
-import { cellFlag } from './page-format.ts';
-import { leaseAt } from './version-cell.ts';
+import type { LeafCellView } from './cell.ts';
+import { indexCellFlag } from './page-format.ts';
+import { readCellLease } from './version-cell.ts';
 
 /** Longer keys are searched again. */
 const keyBytesMax = 1024;
 const none: Revision = { main: -1, sub: 0 };
 
-export class FormerVersion {
+export class PreviousVersionCache {
   readonly #key = Buffer.allocUnsafeSlow(keyBytesMax);
   #keyBytes = -1;
   /** Revision of the newest version in older runs; main −1 = there is none. */
@@ -26,13 +26,13 @@ export class FormerVersion {
   }
 
   /** `cell`: the newest version in older runs. */
-  set(key: Uint8Array, cell: Cell | undefined): void {
+  set(key: Uint8Array, cell: LeafCellView | undefined): void {
     this.#keyBytes = key.length <= keyBytesMax ? key.length : -1;
     for (let i = 0; i < this.#keyBytes; i++) this.#key[i] = key[i] as number;
-    const flags = cell?.flags ?? cellFlag.tombstone;
+    const flags = cell?.flags ?? indexCellFlag.tombstone;
     this.revision = cell === undefined ? none : { main: cell.main, sub: cell.sub };
-    this.isLive = (flags & cellFlag.tombstone) === 0;
-    this.lease = cell !== undefined && flags & cellFlag.lease ? leaseAt(cell) : 0n;
+    this.isLive = (flags & indexCellFlag.tombstone) === 0;
+    this.lease = cell !== undefined && flags & indexCellFlag.lease ? readCellLease(cell) : 0n;
   }
 
   forget(): void {

@@ -7,11 +7,11 @@
  * it changes one part at a time, and checkpoints do not write the whole filter again and again.
  *
  * The hash and the choice of bits belong to the format of the index: a change needs another
- * `pageLayout`.
+ * `indexPageLayout`.
  */
 import { compareBytes } from '../../base/bytes.ts';
-import { inlineKeyMax, pageBytes, pageType } from './page-format.ts';
-import { frameBase, frameChunk, type PageStore } from './page-store.ts';
+import { inlineKeyBytesMax, indexPageBytes, indexPageType } from './page-format.ts';
+import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
 
 /**
  * With 12 bits a key and 7 of them set, one search in 240 finds a key that is not there, and reads the
@@ -23,11 +23,11 @@ const smallShare = 1 / 8;
 const bitsSet = 7;
 const blockBytes = 64;
 /** The first block of a page has its header, and is not used. */
-const blocksPerPage = pageBytes / blockBytes - 1;
+const blocksPerPage = indexPageBytes / blockBytes - 1;
 const bitsPerPage = blocksPerPage * blockBytes * 8;
 
 /** The state of a filter in a checkpoint. */
-export interface FilterState {
+export interface BloomFilterState {
   /** Bitmap pages, equally many for each part; 0 for those without any bits. */
   readonly pages: readonly number[];
   /** Where each part but the first begins, in base64. */
@@ -38,8 +38,8 @@ export interface FilterState {
   readonly keys: number;
 }
 
-export class KeyFilter {
-  readonly #store: PageStore;
+export class KeyBloomFilter {
+  readonly #store: IndexPageStore;
   readonly #pages: number[];
   readonly #partKeys: number;
   readonly #partPages: number;
@@ -50,7 +50,7 @@ export class KeyFilter {
   /** Number of keys that were added. */
   keys: number;
 
-  constructor(store: PageStore, { pages, bounds, partKeys, keys }: FilterState) {
+  constructor(store: IndexPageStore, { pages, bounds, partKeys, keys }: BloomFilterState) {
     this.#store = store;
     this.#pages = [...pages];
     this.#partKeys = partKeys;
@@ -58,7 +58,7 @@ export class KeyFilter {
     this.keys = keys;
     const decoded = bounds.map((bound) => Buffer.from(bound, 'base64'));
     this.#boundBytes = Buffer.concat(decoded);
-    for (const bound of decoded) this.#noteBound(bound);
+    for (const bound of decoded) this.#addBound(bound);
   }
 
   /**
@@ -66,14 +66,14 @@ export class KeyFilter {
    *
    * @param partKeysMax  less than `keysMax` only if the keys will come in their order
    */
-  static create(store: PageStore, keysMax: number, partKeysMax = keysMax): KeyFilter {
+  static create(store: IndexPageStore, keysMax: number, partKeysMax = keysMax): KeyBloomFilter {
     const partKeys = keysMax <= partKeysMax ? keysMax : Math.ceil(keysMax / Math.ceil(keysMax / partKeysMax));
     const bitsPerKey = Math.max(bitsPerKeyMin, Math.min(bitsPerKeyMax, (store.cacheBytes * 8 * smallShare) / keysMax));
     const partPages = Math.max(1, Math.ceil((partKeys * bitsPerKey) / bitsPerPage));
-    return new KeyFilter(store, { pages: new Array<number>(partPages).fill(0), bounds: [], partKeys, keys: 0 });
+    return new KeyBloomFilter(store, { pages: new Array<number>(partPages).fill(0), bounds: [], partKeys, keys: 0 });
   }
 
-  get state(): FilterState {
+  get state(): BloomFilterState {
     return { pages: [...this.#pages], bounds: [...this.#bounds], partKeys: this.#partKeys, keys: this.keys };
   }
 
@@ -87,10 +87,10 @@ export class KeyFilter {
    * happens if the two keys differ too late for a short bound.
    */
   divide(last: Uint8Array, next: Buffer): void {
-    const bound = next.subarray(0, inlineKeyMax);
+    const bound = next.subarray(0, inlineKeyBytesMax);
     if (compareBytes(last, bound) >= 0) return;
     this.#boundBytes = Buffer.concat([this.#boundBytes, bound]);
-    this.#noteBound(bound);
+    this.#addBound(bound);
     for (let i = 0; i < this.#partPages; i++) this.#pages.push(0);
   }
 
@@ -100,11 +100,11 @@ export class KeyFilter {
     const store = this.#store;
     store.beginOp();
     const at = this.#placeOf(this.#bounds.length, hash);
-    if (this.#pages[at] === 0) this.#pages[at] = store.allocate(pageType.bitmap);
+    if (this.#pages[at] === 0) this.#pages[at] = store.allocate(indexPageType.bitmap);
     const f = store.touch(this.#pages[at] as number);
-    const b = store.chunks[frameChunk(f)] as Buffer;
-    const block = frameBase(f) + blockOf(hash);
-    for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = roll(dice)) {
+    const b = store.chunks[cacheFrameChunk(f)] as Buffer;
+    const block = cacheFrameOffset(f) + blockOffset(hash);
+    for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = nextBitHash(dice)) {
       const byte = block + (dice >>> 26);
       b[byte] = (b[byte] as number) | (1 << ((dice >>> 23) & 7));
     }
@@ -112,20 +112,20 @@ export class KeyFilter {
 
   /** False only if the tree does not have the key. */
   has(key: Uint8Array, hash: number): boolean {
-    const page = this.pageOf(key, hash);
+    const page = this.pageForKey(key, hash);
     if (page === 0) return false;
     this.#store.beginOp();
     return hasBits(this.#store, this.#store.fetch(page), hash);
   }
 
   /** The page with the bits of a key; 0 if none of them is set. */
-  pageOf(key: Uint8Array, hash: number): number {
-    return this.#pages[this.#placeOf(this.#partOf(key), hash)] as number;
+  pageForKey(key: Uint8Array, hash: number): number {
+    return this.#pages[this.#placeOf(this.#findPartition(key), hash)] as number;
   }
 
   /** Called when the tree has no keys before this one any more. */
   freeBefore(key: Uint8Array): void {
-    this.#freePages(this.#partOf(key) * this.#partPages);
+    this.#freePages(this.#findPartition(key) * this.#partPages);
   }
 
   free(): void {
@@ -137,13 +137,13 @@ export class KeyFilter {
     this.#pages.fill(0, 0, count);
   }
 
-  #noteBound(bound: Buffer): void {
+  #addBound(bound: Buffer): void {
     this.#bounds.push(bound.toString('base64'));
     this.#boundsAt.push((this.#boundsAt.at(-1) as number) + bound.length);
   }
 
   /** Counts the bounds at or before a key. Comparisons skip what the key shares with the bounds on both sides. */
-  #partOf(key: Uint8Array): number {
+  #findPartition(key: Uint8Array): number {
     const b = this.#boundBytes;
     let low = 0;
     let high = this.#bounds.length;
@@ -176,31 +176,31 @@ export class KeyFilter {
  * Asks the filters of several trees about a key. Waiting for memory takes most of that time, so each
  * step is done for all filters before the next, and the processor waits for them together.
  */
-export class FilterSearch {
-  readonly #store: PageStore;
+export class BloomFilterBatchLookup {
+  readonly #store: IndexPageStore;
   /** For each tree the page of its filter, then its frame, and at last 1 if it may have the key. */
   readonly #places: number[] = [];
   /** Keeps the compiler from dropping the reads that only load blocks. */
   loaded = 0;
 
-  constructor(store: PageStore) {
+  constructor(store: IndexPageStore) {
     this.#store = store;
   }
 
   /** @returns for each tree, 0 if it certainly does not have the key. Valid until the next call */
-  ask(trees: readonly { readonly filter: KeyFilter | undefined }[], key: Uint8Array): readonly number[] {
+  ask(trees: readonly { readonly filter: KeyBloomFilter | undefined }[], key: Uint8Array): readonly number[] {
     const store = this.#store;
     const places = this.#places;
     const count = trees.length;
-    const hash = hashKey(key);
-    const block = blockOf(hash);
+    const hash = murmurHashKey(key);
+    const block = blockOffset(hash);
     store.beginOp();
-    for (let i = 0; i < count; i++) places[i] = trees[i]?.filter?.pageOf(key, hash) ?? 0;
+    for (let i = 0; i < count; i++) places[i] = trees[i]?.filter?.pageForKey(key, hash) ?? 0;
     for (let i = 0; i < count; i++) places[i] = places[i] === 0 ? -1 : store.fetch(places[i] as number);
     let loaded = 0;
     for (let i = 0; i < count; i++) {
       const f = places[i] as number;
-      if (f >= 0) loaded |= (store.chunks[frameChunk(f)] as Buffer)[frameBase(f) + block] as number;
+      if (f >= 0) loaded |= (store.chunks[cacheFrameChunk(f)] as Buffer)[cacheFrameOffset(f) + block] as number;
     }
     this.loaded = loaded;
     for (let i = 0; i < count; i++) {
@@ -212,26 +212,26 @@ export class FilterSearch {
 }
 
 /** Whether all bits of a key are set in the page that a frame holds. */
-function hasBits(store: PageStore, frame: number, hash: number): boolean {
-  const b = store.chunks[frameChunk(frame)] as Buffer;
-  const block = frameBase(frame) + blockOf(hash);
-  for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = roll(dice))
+function hasBits(store: IndexPageStore, frame: number, hash: number): boolean {
+  const b = store.chunks[cacheFrameChunk(frame)] as Buffer;
+  const block = cacheFrameOffset(frame) + blockOffset(hash);
+  for (let i = 0, dice = mix(hash) | 0; i < bitsSet; i++, dice = nextBitHash(dice))
     if (((b[block + (dice >>> 26)] as number) & (1 << ((dice >>> 23) & 7))) === 0) return false;
   return true;
 }
 
 /** Offset of a key's block in its page. The page depends on the high bits of the hash. */
-function blockOf(hash: number): number {
+function blockOffset(hash: number): number {
   return (1 + (((hash & 0xffff) * blocksPerPage) >>> 16)) * blockBytes;
 }
 
 /** The highest nine bits of each roll choose a bit of the block. */
-function roll(dice: number): number {
+function nextBitHash(dice: number): number {
   return (Math.imul(dice, 0x2c9277b5) + 0x3c6ef35f) | 0;
 }
 
 /** MurmurHash3 (x86, 32 bits, seed 0) of a key, which is `b[from, to)`. */
-export function hashKey(b: Uint8Array, from = 0, to = b.length): number {
+export function murmurHashKey(b: Uint8Array, from = 0, to = b.length): number {
   let h = 0;
   let i = from;
   for (; i + 4 <= to; i += 4) {

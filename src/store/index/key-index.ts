@@ -10,48 +10,48 @@ import { compareBytes, emptyBytes, equalBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
 import type {
   BucketName,
-  CursorOptions,
+  VersionCursorOptions,
   KeyRange,
   KeyVersion,
   NewestVersion,
   Revision,
-  ShowValue,
+  BucketValueVisitor,
   VersionCursor,
-  VersionPlace,
+  KeyIndexPosition,
 } from '../backend.ts';
-import { bucketNumber } from '../bucket-numbers.ts';
-import { ForwardCursor, PointCursor } from './cursors.ts';
-import { Levels } from './levels.ts';
-import { MergedCells } from './merged-cells.ts';
-import { cellFlag, inlineAt, leafCellHeader, revisionMax, subMax } from './page-format.ts';
-import type { PageStore } from './page-store.ts';
-import type { RunState } from './run.ts';
-import { Tree, weight } from './tree.ts';
-import { verifyLevels } from './verify-levels.ts';
+import { bucketNameToNumber } from '../bucket-numbers.ts';
+import { KeyRangeCursor, SingleKeyCursor } from './cursors.ts';
+import { KeyIndexLevels } from './levels.ts';
+import { MergedCellCursor } from './merged-cells.ts';
+import { indexCellFlag, inlineKeyLengthOffset, leafCellHeaderBytes, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import type { IndexPageStore } from './page-store.ts';
+import type { IndexRunState } from './run.ts';
+import { IndexBTree, liveKeyDelta } from './tree.ts';
+import { verifyIndexLevels } from './verify-levels.ts';
 import {
-  countBytes,
+  versionFieldBytes,
   type IndexVersion,
-  leaseAt,
-  newestAt,
-  payloadMax,
-  shortPayload,
-  versionAt,
-  versionFlags,
-  writePayload,
+  readCellLease,
+  readCellNewestVersion,
+  versionPayloadBytesMax,
+  basePayloadBytes,
+  readCellVersion,
+  versionCellFlags,
+  writeVersionPayload,
 } from './version-cell.ts';
 
-export type KeyedVersion = KeyVersion<IndexVersion>;
+export type IndexVersionWithKey = KeyVersion<IndexVersion>;
 
 /** A version that will be removed. */
 interface VersionCell {
-  readonly tree: Tree;
+  readonly tree: IndexBTree;
   readonly version: IndexVersion;
   readonly flags: number;
   /** Whether it is the newest version of its key in all trees. */
   readonly isNewest: boolean;
 }
 
-export const firstVersion: VersionPlace = { key: emptyBytes, main: revisionMax, sub: subMax };
+export const firstKeyIndexPosition: KeyIndexPosition = { key: emptyBytes, main: mainRevisionSentinel, sub: subRevisionSentinel };
 
 /** Root pages of the trees; 0 to create an empty tree. */
 export interface IndexRoots {
@@ -60,36 +60,36 @@ export interface IndexRoots {
   readonly leases: number;
   readonly buckets: number;
   /** All key trees, if there are several. */
-  readonly runs?: readonly RunState[] | undefined;
+  readonly runs?: readonly IndexRunState[] | undefined;
 }
 
 export class KeyIndex {
-  readonly #levels: Levels;
+  readonly #levels: KeyIndexLevels;
   /** The youngest key tree. It has all new versions. */
-  #keys: Tree;
-  readonly #leases: Tree;
-  readonly #buckets: Tree;
-  readonly #payload = Buffer.alloc(payloadMax);
+  #keys: IndexBTree;
+  readonly #leases: IndexBTree;
+  readonly #buckets: IndexBTree;
+  readonly #payload = Buffer.alloc(versionPayloadBytesMax);
   readonly #payloadView = new DataView(this.#payload.buffer, this.#payload.byteOffset, this.#payload.length);
 
   /**
    * Incremented by each change of the key trees, which makes positions in several trees invalid.
    */
   #changes = 0;
-  readonly #merged = new MergedCells();
+  readonly #merged = new MergedCellCursor();
   /** The cursor that has left `#merged` at its last key, and `#changes` at that time. */
   #mergedFor: VersionCursor | undefined;
   #mergedAt = -1;
 
-  /** @param runBytes  see `Levels` */
-  constructor(store: PageStore, roots: IndexRoots, runBytes?: number) {
-    this.#levels = new Levels(store, roots.keys, roots.runs, runBytes);
+  /** @param runBytes  see `KeyIndexLevels` */
+  constructor(store: IndexPageStore, roots: IndexRoots, runBytes?: number) {
+    this.#levels = new KeyIndexLevels(store, roots.keys, roots.runs, runBytes);
     this.#keys = this.#levels.youngest;
-    this.#leases = new Tree(store, roots.leases);
-    this.#buckets = new Tree(store, roots.buckets);
+    this.#leases = new IndexBTree(store, roots.leases);
+    this.#buckets = new IndexBTree(store, roots.buckets);
   }
 
-  get keyTree(): Tree {
+  get keyTree(): IndexBTree {
     return this.#keys;
   }
 
@@ -97,13 +97,13 @@ export class KeyIndex {
    * For cursors over several key trees: goes to the cell at or after a key and a revision of it; −1
    * = after the key. Continues from the cursor's last version if possible.
    */
-  enterMerged(cursor: VersionCursor, key: Uint8Array, from: number): MergedCells {
+  enterMerged(cursor: VersionCursor, key: Uint8Array, from: number): MergedCellCursor {
     const cells = this.#merged;
     const isThere = this.#mergedFor === cursor && this.#mergedAt === this.#changes;
     // Only valid again when the cursor has left it, in case an error ends the work before that.
     this.#mergedFor = undefined;
     if (isThere) cells.nextKey();
-    else cells.seek(this.#levels.trees, key, from, subMax);
+    else cells.seek(this.#levels.trees, key, from, subRevisionSentinel);
     return cells;
   }
 
@@ -127,37 +127,37 @@ export class KeyIndex {
    * Finds the newest version of a key at or before a revision. @returns the tree that has it, which
    * is at that version
    */
-  #search(key: Uint8Array, main: number, sub: number): Tree | undefined {
+  #search(key: Uint8Array, main: number, sub: number): IndexBTree | undefined {
     if (this.hasRuns) return this.#levels.search(key, main, sub, 0);
     const t = this.#keys;
     return t.seek(key, main, sub) && t.compareKey(key) === 0 ? t : undefined;
   }
 
   /** Like `#search`, for exactly this version. */
-  #searchExactly(key: Uint8Array, { main, sub }: Revision): Tree | undefined {
+  #searchExactly(key: Uint8Array, { main, sub }: Revision): IndexBTree | undefined {
     const t = this.#search(key, main, sub);
     return t !== undefined && t.main === main && t.sub === sub ? t : undefined;
   }
 
-  #searchNewest(key: Uint8Array): Tree | undefined {
-    return this.#search(key, revisionMax, subMax);
+  #searchNewest(key: Uint8Array): IndexBTree | undefined {
+    return this.#search(key, mainRevisionSentinel, subRevisionSentinel);
   }
 
   latest(key: Uint8Array): (IndexVersion & NewestVersion) | undefined {
     const t = this.#searchNewest(key);
     if (this.hasRuns && t !== this.#keys) this.#levels.former.set(key, t);
-    return t === undefined ? undefined : newestAt(t);
+    return t === undefined ? undefined : readCellNewestVersion(t);
   }
 
   visible(key: Uint8Array, rev: number): IndexVersion | undefined {
-    const t = this.#search(key, Math.min(rev, revisionMax), subMax);
-    return t === undefined || (t.flags & cellFlag.tombstone) !== 0 ? undefined : versionAt(t);
+    const t = this.#search(key, Math.min(rev, mainRevisionSentinel), subRevisionSentinel);
+    return t === undefined || (t.flags & indexCellFlag.tombstone) !== 0 ? undefined : readCellVersion(t);
   }
 
   /** Finds exactly this version of a key. */
   find(key: Uint8Array, revision: Revision): IndexVersion | undefined {
     const t = this.#searchExactly(key, revision);
-    return t === undefined ? undefined : versionAt(t);
+    return t === undefined ? undefined : readCellVersion(t);
   }
 
   /**
@@ -166,17 +166,17 @@ export class KeyIndex {
    */
   versionsOf(
     mains: { readonly from: number; readonly to: number },
-    place: VersionPlace,
+    place: KeyIndexPosition,
     max: number,
-    found: KeyedVersion[],
-  ): VersionPlace | undefined {
+    found: IndexVersionWithKey[],
+  ): KeyIndexPosition | undefined {
     const cells = this.#merged;
     this.#mergedFor = undefined;
     let left = max;
     for (let more = cells.seek(this.#levels.trees, place.key, place.main, place.sub); more; more = cells.step()) {
       const t = cells.current;
       if (left-- === 0) return { key: t.key(), main: t.main, sub: t.sub };
-      if (t.main >= mains.from && t.main <= mains.to) found.push({ key: t.key(), version: versionAt(t) });
+      if (t.main >= mains.from && t.main <= mains.to) found.push({ key: t.key(), version: readCellVersion(t) });
     }
     return undefined;
   }
@@ -185,7 +185,7 @@ export class KeyIndex {
     const { key, end } = range;
     if (end === undefined) {
       const t = this.#searchNewest(key);
-      return t === undefined || (t.flags & cellFlag.tombstone) !== 0 ? 0 : 1;
+      return t === undefined || (t.flags & indexCellFlag.tombstone) !== 0 ? 0 : 1;
     }
     if (end.length > 0 && compareBytes(key, end) >= 0) return 0;
     let sum = 0;
@@ -197,9 +197,9 @@ export class KeyIndex {
     return sum >>> 0;
   }
 
-  cursor(range: KeyRange, rev: number, { pauses = false }: CursorOptions = {}): VersionCursor {
-    const at = Math.min(rev, revisionMax);
-    return range.end === undefined ? new PointCursor(this, range.key, at) : new ForwardCursor(this, range, at, pauses);
+  cursor(range: KeyRange, rev: number, { pauses = false }: VersionCursorOptions = {}): VersionCursor {
+    const at = Math.min(rev, mainRevisionSentinel);
+    return range.end === undefined ? new SingleKeyCursor(this, range.key, at) : new KeyRangeCursor(this, range, at, pauses);
   }
 
   /**
@@ -228,23 +228,23 @@ export class KeyIndex {
     let formerLease = 0n;
     let olderLive = 0;
     let isNew = false;
-    if (t.stayForNewer(key, main, sub) || t.seekInsert(key, main, sub)) {
+    if (t.reuseSeekForInsert(key, main, sub) || t.seekInsert(key, main, sub)) {
       if (t.compareKey(key) === 0) {
         const flags = t.flags;
-        invariant((flags & cellFlag.newest) !== 0 && isOlder(t, main, sub), 'revisions of a key go up', { main });
-        if (flags & cellFlag.lease) formerLease = leaseAt(t);
-        olderLive = flags & cellFlag.olderLive;
-        counted = weight(flags);
+        invariant((flags & indexCellFlag.newest) !== 0 && isOlder(t, main, sub), 'revisions of a key go up', { main });
+        if (flags & indexCellFlag.lease) formerLease = readCellLease(t);
+        olderLive = flags & indexCellFlag.olderLive;
+        counted = liveKeyDelta(flags);
         this.#supersede(t, flags, 0);
       } else isNew = true;
     } else if (t.step() && t.compareKey(key) === 0) {
       // The previous newest version is the first cell of the next page, because a replay has
       // removed all newer ones from this page.
       const flags = t.flags;
-      invariant((flags & cellFlag.newest) !== 0 && isOlder(t, main, sub), 'revisions of a key go up', { main });
-      if (flags & cellFlag.lease) formerLease = leaseAt(t);
-      olderLive = flags & cellFlag.olderLive;
-      this.#supersede(t, flags, -weight(flags));
+      invariant((flags & indexCellFlag.newest) !== 0 && isOlder(t, main, sub), 'revisions of a key go up', { main });
+      if (flags & indexCellFlag.lease) formerLease = readCellLease(t);
+      olderLive = flags & indexCellFlag.olderLive;
+      this.#supersede(t, flags, -liveKeyDelta(flags));
       t.seekInsert(key, main, sub);
     } else {
       isNew = true;
@@ -253,29 +253,29 @@ export class KeyIndex {
     if (isNew && this.hasRuns) {
       const { former } = this.#levels;
       if (!former.isOf(key)) {
-        former.set(key, this.#levels.search(key, revisionMax, subMax, 1));
+        former.set(key, this.#levels.search(key, mainRevisionSentinel, subRevisionSentinel, 1));
         t.seekInsert(key, main, sub);
       }
       invariant(isOlder(former.revision, main, sub), 'revisions of a key go up', { main });
       formerLease = former.lease;
-      if (former.isLive) olderLive = cellFlag.olderLive;
+      if (former.isLive) olderLive = indexCellFlag.olderLive;
     }
 
     const now = tombstone ? 0n : lease;
-    const flags = cellFlag.newest | olderLive | versionFlags(tombstone, now, version);
-    const payloadBytes = writePayload(this.#payloadView, 0, main, segment, offset, size, now, version, createRevision);
-    t.insertHere(key, main, sub, flags, this.#payload, payloadBytes, weight(flags) - counted);
+    const flags = indexCellFlag.newest | olderLive | versionCellFlags(tombstone, now, version);
+    const payloadBytes = writeVersionPayload(this.#payloadView, 0, main, segment, offset, size, now, version, createRevision);
+    t.insertHere(key, main, sub, flags, this.#payload, payloadBytes, liveKeyDelta(flags) - counted);
     if (isNew) this.#levels.keyAdded(key);
     if (formerLease !== now) {
       if (formerLease !== 0n) this.#detach(formerLease, key);
-      if (now !== 0n) this.#leases.insert(leaseKey(now, key), 0, 0, cellFlag.newest, emptyBytes);
+      if (now !== 0n) this.#leases.insert(leaseKey(now, key), 0, 0, indexCellFlag.newest, emptyBytes);
     }
   }
 
   /** Called before a version is added, since the youngest tree may have to be replaced. */
   #beforeAdding(key: Uint8Array): void {
     this.#changes++;
-    this.#levels.tend(key.length);
+    this.#levels.maintainLevels(key.length);
     this.#keys = this.#levels.youngest;
   }
 
@@ -283,11 +283,11 @@ export class KeyIndex {
    * Marks the current cell as an older version and drops its version count, which only the newest
    * version needs.
    */
-  #supersede(t: Tree, flags: number, delta: number): void {
-    const isLong = (flags & cellFlag.counted) !== 0 && t.payloadBytes > shortPayload(flags);
-    const gone = cellFlag.newest | cellFlag.olderLive | (isLong ? cellFlag.counted : 0);
+  #supersede(t: IndexBTree, flags: number, delta: number): void {
+    const isLong = (flags & indexCellFlag.counted) !== 0 && t.payloadBytes > basePayloadBytes(flags);
+    const gone = indexCellFlag.newest | indexCellFlag.olderLive | (isLong ? indexCellFlag.counted : 0);
     t.setFlags(flags & ~gone, delta);
-    if (isLong) t.shortenPayload(countBytes);
+    if (isLong) t.shortenPayload(versionFieldBytes);
   }
 
   /** A copy of the greatest key; undefined if there is none. */
@@ -321,11 +321,11 @@ export class KeyIndex {
     if (newest) this.#beforeAdding(key);
     const now = tombstone ? 0n : lease;
     const count = newest ? version : 0;
-    const flags = (newest ? cellFlag.newest : 0) | versionFlags(tombstone, now, count);
-    const payloadBytes = writePayload(this.#payloadView, 0, main, segment, offset, size, now, count, createRevision);
+    const flags = (newest ? indexCellFlag.newest : 0) | versionCellFlags(tombstone, now, count);
+    const payloadBytes = writeVersionPayload(this.#payloadView, 0, main, segment, offset, size, now, count, createRevision);
     this.#keys.insertLast(key, main, sub, flags, this.#payload, payloadBytes);
     if (newest) this.#levels.keyAdded(key);
-    if (newest && now !== 0n) this.#leases.insert(leaseKey(now, key), 0, 0, cellFlag.newest, emptyBytes);
+    if (newest && now !== 0n) this.#leases.insert(leaseKey(now, key), 0, 0, indexCellFlag.newest, emptyBytes);
   }
 
   /**
@@ -336,20 +336,20 @@ export class KeyIndex {
   loadCells(cells: Buffer, sizes: ArrayLike<number>, count: number): void {
     this.#changes++;
     const newest: number[] = [];
-    for (let i = 0, at = 0; i < count; at += sizes[i++] as number) if ((cells[at] as number) & cellFlag.newest) newest.push(at);
+    for (let i = 0, at = 0; i < count; at += sizes[i++] as number) if ((cells[at] as number) & indexCellFlag.newest) newest.push(at);
     // Versions of a key stay in one tree.
     if (newest[0] === 0) {
-      for (const at of newest) this.#levels.tend(cells.readUInt16LE(at + inlineAt));
+      for (const at of newest) this.#levels.maintainLevels(cells.readUInt16LE(at + inlineKeyLengthOffset));
       this.#keys = this.#levels.youngest;
     }
     this.#keys.appendCells(cells, sizes, count);
     for (const at of newest) {
-      const hasLease = ((cells[at] as number) & cellFlag.lease) !== 0;
+      const hasLease = ((cells[at] as number) & indexCellFlag.lease) !== 0;
       if (!hasLease && !this.hasRuns) continue;
-      const payload = at + leafCellHeader + cells.readUInt16LE(at + inlineAt);
-      const key = cells.subarray(at + leafCellHeader, payload);
+      const payload = at + leafCellHeaderBytes + cells.readUInt16LE(at + inlineKeyLengthOffset);
+      const key = cells.subarray(at + leafCellHeaderBytes, payload);
       this.#levels.keyAdded(key);
-      if (hasLease) this.#leases.insert(leaseKey(cells.readBigInt64BE(payload + 12), key), 0, 0, cellFlag.newest, emptyBytes);
+      if (hasLease) this.#leases.insert(leaseKey(cells.readBigInt64BE(payload + 12), key), 0, 0, indexCellFlag.newest, emptyBytes);
     }
   }
 
@@ -368,7 +368,7 @@ export class KeyIndex {
     else {
       place.tree.removeHere();
       for (let t = this.#searchNewest(key); t !== undefined; t = this.#searchNewest(key)) {
-        killed.push(versionAt(t));
+        killed.push(readCellVersion(t));
         t.removeHere();
       }
     }
@@ -385,11 +385,11 @@ export class KeyIndex {
     const place = this.#locate(key, revision);
     if (place === undefined) return undefined;
     const { tree, version, isNewest } = place;
-    const lease = isNewest && (tree.flags & cellFlag.lease) !== 0 ? leaseAt(tree) : 0n;
+    const lease = isNewest && (tree.flags & indexCellFlag.lease) !== 0 ? readCellLease(tree) : 0n;
     this.#remove(place, key);
     if (lease !== 0n) this.#detach(lease, key);
     const next = isNewest ? this.leaseOf(key) : 0n;
-    if (next !== 0n) this.#leases.insert(leaseKey(next, key), 0, 0, cellFlag.newest, emptyBytes);
+    if (next !== 0n) this.#leases.insert(leaseKey(next, key), 0, 0, indexCellFlag.newest, emptyBytes);
     if (this.hasRuns) this.#levels.dropEmpty();
     return version;
   }
@@ -400,9 +400,9 @@ export class KeyIndex {
     if (tree === undefined) return undefined;
     this.#changes++;
     this.#levels.former.forget();
-    const version = versionAt(tree);
+    const version = readCellVersion(tree);
     const { flags } = tree;
-    let isNewest = (flags & cellFlag.newest) !== 0;
+    let isNewest = (flags & indexCellFlag.newest) !== 0;
     if (isNewest && this.hasRuns && this.#searchNewest(key) !== tree) {
       isNewest = false;
       tree.seek(key, revision.main, revision.sub);
@@ -413,19 +413,19 @@ export class KeyIndex {
   /** Removes a version. The next older one in its tree takes its place. */
   #remove({ tree, flags }: VersionCell, key: Uint8Array): void {
     tree.removeHere();
-    if (flags & cellFlag.newest) this.#levels.newestRemoved(tree, key, (flags & cellFlag.olderLive) !== 0);
+    if (flags & indexCellFlag.newest) this.#levels.newestRemoved(tree, key, (flags & indexCellFlag.olderLive) !== 0);
   }
 
   leaseOf(key: Uint8Array): bigint {
     const t = this.#searchNewest(key);
-    return t === undefined || (t.flags & cellFlag.lease) === 0 ? 0n : leaseAt(t);
+    return t === undefined || (t.flags & indexCellFlag.lease) === 0 ? 0n : readCellLease(t);
   }
 
   leaseKeys(lease: bigint, max = Infinity, from: Uint8Array = emptyBytes): Uint8Array[] {
     const prefix = leaseKey(lease, from);
     const keys: Uint8Array[] = [];
     const t = this.#leases;
-    if (!t.seek(prefix, revisionMax, subMax)) return keys;
+    if (!t.seek(prefix, mainRevisionSentinel, subRevisionSentinel)) return keys;
     do {
       const k = t.key();
       if (k.compare(prefix, 0, 8, 0, 8) !== 0) break;
@@ -438,20 +438,20 @@ export class KeyIndex {
 
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined {
     const t = this.#buckets;
-    const k = bucketKey(bucketNumber(bucket), key);
+    const k = encodeBucketTreeKey(bucketNameToNumber(bucket), key);
     return t.seek(k, 0, 0) && t.compareKey(k) === 0 ? t.value() : undefined;
   }
 
   /** Stores a value, or removes it (undefined). Returns the previous one. */
   set(bucket: number, key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
     const t = this.#buckets;
-    const k = bucketKey(bucket, key);
+    const k = encodeBucketTreeKey(bucket, key);
     let former: Uint8Array | undefined;
     if (t.seek(k, 0, 0) && t.compareKey(k) === 0) {
       former = t.value();
       t.removeHere();
     }
-    if (value !== undefined) t.insert(k, 0, 0, cellFlag.newest, value);
+    if (value !== undefined) t.insert(k, 0, 0, indexCellFlag.newest, value);
     return former;
   }
 
@@ -459,23 +459,23 @@ export class KeyIndex {
    * Passes up to `max` values of a bucket to `show`, in order, beginning with the key `from`.
    * @returns the key with which to continue; undefined at the end
    */
-  eachValue(bucket: BucketName, from: Uint8Array, max: number, show: ShowValue): Uint8Array | undefined {
-    const number = bucketNumber(bucket);
+  eachValue(bucket: BucketName, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
+    const number = bucketNameToNumber(bucket);
     const end = Buffer.from([number + 1]);
     const t = this.#buckets;
     let left = max;
-    for (let more = t.seek(bucketKey(number, from), 0, 0); more && t.compareKey(end) < 0; more = t.step()) {
+    for (let more = t.seek(encodeBucketTreeKey(number, from), 0, 0); more && t.compareKey(end) < 0; more = t.step()) {
       if (left-- === 0) return t.key().subarray(1);
-      t.lendValue(show);
+      t.visitValue(show);
     }
     return undefined;
   }
 
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
     const out: [Uint8Array, Uint8Array][] = [];
-    const number = bucketNumber(bucket);
+    const number = bucketNameToNumber(bucket);
     const t = this.#buckets;
-    if (!t.seek(bucketKey(number, emptyBytes), 0, 0)) return out;
+    if (!t.seek(encodeBucketTreeKey(number, emptyBytes), 0, 0)) return out;
     do {
       const k = t.key();
       if (k[0] !== number) break;
@@ -494,10 +494,10 @@ export class KeyIndex {
     bytesMax: number,
   ): { entries: [Uint8Array, Uint8Array][]; next: Uint8Array | undefined } {
     const entries: [Uint8Array, Uint8Array][] = [];
-    const number = bucketNumber(bucket);
+    const number = bucketNameToNumber(bucket);
     const t = this.#buckets;
     let bytes = 0;
-    for (let more = t.seek(bucketKey(number, from), 0, 0); more; more = t.step()) {
+    for (let more = t.seek(encodeBucketTreeKey(number, from), 0, 0); more; more = t.step()) {
       const key = t.key();
       if (key[0] !== number) break;
       if (bytes >= bytesMax) return { entries, next: key.subarray(1) };
@@ -551,7 +551,7 @@ export class KeyIndex {
       more = t.seek(key, 0, 0);
     }
     for (; i < entries.length; i++) missing.push(entries[i] as readonly [Uint8Array, Uint8Array]);
-    for (const [key, value] of missing) t.insert(key, 0, 0, cellFlag.newest, value);
+    for (const [key, value] of missing) t.insert(key, 0, 0, indexCellFlag.newest, value);
   }
 
   /**
@@ -561,12 +561,12 @@ export class KeyIndex {
   verify(each?: (key: Uint8Array, version: IndexVersion) => void): void {
     let leased = 0;
     const leases: [bigint, Uint8Array][] = [];
-    verifyLevels(this.#levels.runs, (key, t, isNewest) => {
-      if (isNewest && t.flags & cellFlag.lease) {
+    verifyIndexLevels(this.#levels.runs, (key, t, isNewest) => {
+      if (isNewest && t.flags & indexCellFlag.lease) {
         leased++;
-        leases.push([leaseAt(t), key]);
+        leases.push([readCellLease(t), key]);
       }
-      each?.(key, versionAt(t));
+      each?.(key, readCellVersion(t));
     });
     let entries = 0;
     this.#leases.verify(() => entries++);
@@ -586,7 +586,7 @@ export class KeyIndex {
   }
 }
 
-export function bucketKey(bucket: number, key: Uint8Array): Uint8Array {
+export function encodeBucketTreeKey(bucket: number, key: Uint8Array): Uint8Array {
   const k = Buffer.allocUnsafe(key.length + 1);
   k[0] = bucket;
   k.set(key, 1);

@@ -3,20 +3,20 @@
  * operations of the page store, and several trees can be read side by side. It is invalid once the
  * tree has changed.
  */
-import { Cell } from './cell.ts';
+import { LeafCellView } from './cell.ts';
 import {
-  cellFlag,
-  countAt,
-  inlineAt,
-  leafCellHeader,
-  pageBytes,
-  pageHeader,
-  prefixAt,
-  sharedKeyInline,
-  slotBytes,
-  subMax,
+  indexCellFlag,
+  cellCountOffset,
+  inlineKeyLengthOffset,
+  leafCellHeaderBytes,
+  indexPageBytes,
+  indexPageHeaderBytes,
+  prefixLengthOffset,
+  sharedKeyInlineBytes,
+  cellSlotBytes,
+  subRevisionSentinel,
 } from './page-format.ts';
-import type { Tree } from './tree.ts';
+import type { IndexBTree } from './tree.ts';
 
 /**
  * Number of cells of one key that are skipped before a search begins. A search costs about as much
@@ -24,12 +24,12 @@ import type { Tree } from './tree.ts';
  */
 const stepsMax = 10;
 /** Common bytes of keys are counted up to this number, which all cells of longer keys contain. */
-const commonMax = sharedKeyInline;
+const commonMax = sharedKeyInlineBytes;
 
-export class LeafReader extends Cell {
+export class IndexLeafReader extends LeafCellView {
   /** Position of the tree among those that are read side by side; the youngest is 0. */
   readonly age: number;
-  #tree: Tree | undefined;
+  #tree: IndexBTree | undefined;
   #index = 0;
   #count = 0;
   /** The way to the leaf, from which the next one is found. */
@@ -53,15 +53,15 @@ export class LeafReader extends Cell {
   constructor(age: number) {
     super();
     this.age = age;
-    this.bytes = Buffer.allocUnsafeSlow(pageBytes);
-    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, pageBytes);
+    this.bytes = Buffer.allocUnsafeSlow(indexPageBytes);
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, indexPageBytes);
   }
 
   /**
    * Goes to the first cell at or after (key, main, sub) in cell order. @returns false when there is
    * none
    */
-  seek(tree: Tree, key: Uint8Array, main: number, sub: number): boolean {
+  seek(tree: IndexBTree, key: Uint8Array, main: number, sub: number): boolean {
     this.#tree = tree;
     return this.#enterLeaf(tree, tree.seek(key, main, sub));
   }
@@ -71,11 +71,11 @@ export class LeafReader extends Cell {
     if (this.#index + 1 < this.#count) {
       const { cell } = this;
       this.#index++;
-      this.#aim();
-      if (this.flags & cellFlag.newest) this.common = this.#commonWith(this, cell, this.#prefix);
+      this.#pointAtCell();
+      if (this.flags & indexCellFlag.newest) this.common = this.#commonPrefixLength(this, cell, this.#prefix);
       return true;
     }
-    const tree = this.#of;
+    const tree = this.#currentTree;
     return this.#enterLeaf(tree, tree.seekLeafAfter(this.#path, this.#depth));
   }
 
@@ -83,7 +83,7 @@ export class LeafReader extends Cell {
   isInside(end: Uint8Array): boolean {
     if (this.#isLeafInside === undefined) {
       const { cell } = this;
-      this.cell = this.view.getUint16(pageHeader + slotBytes * (this.#count - 1), true);
+      this.cell = this.view.getUint16(indexPageHeaderBytes + cellSlotBytes * (this.#count - 1), true);
       this.#isLeafInside = this.compareKey(end) < 0;
       this.cell = cell;
     }
@@ -94,7 +94,7 @@ export class LeafReader extends Cell {
   nextKey(): boolean {
     for (let i = 0; i < stepsMax; i++) {
       if (!this.step()) return false;
-      if (this.flags & cellFlag.newest) return true;
+      if (this.flags & indexCellFlag.newest) return true;
     }
     return this.#seekAfter(0, 0);
   }
@@ -106,24 +106,24 @@ export class LeafReader extends Cell {
   toRevision(rev: number): boolean {
     if (this.main <= rev) return true;
     for (let i = 0; i < stepsMax; i++) {
-      if (!this.step() || this.flags & cellFlag.newest) return false;
+      if (!this.step() || this.flags & indexCellFlag.newest) return false;
       if (this.main <= rev) return true;
     }
-    return this.#seekAfter(rev + 1, 0) && (this.flags & cellFlag.newest) === 0;
+    return this.#seekAfter(rev + 1, 0) && (this.flags & indexCellFlag.newest) === 0;
   }
 
   /**
    * Compares the keys of two cells, which have the first `from` bytes in common: negative, 0 or
    * positive.
    */
-  compareTo(other: LeafReader, from: number): number {
-    const isLong = ((this.flags | other.flags) & cellFlag.longKey) !== 0;
-    this.common = this.#commonWith(other, other.cell, from);
+  compareTo(other: IndexLeafReader, from: number): number {
+    const isLong = ((this.flags | other.flags) & indexCellFlag.longKey) !== 0;
+    this.common = this.#commonPrefixLength(other, other.cell, from);
     if (isLong && this.common === commonMax) return this.compareKey(other.key());
     const [a, b] = [this.bytes, other.bytes];
-    const [k, l] = [this.cell + leafCellHeader, other.cell + leafCellHeader];
-    const n = this.view.getUint16(this.cell + inlineAt, true);
-    const m = other.view.getUint16(other.cell + inlineAt, true);
+    const [k, l] = [this.cell + leafCellHeaderBytes, other.cell + leafCellHeaderBytes];
+    const n = this.view.getUint16(this.cell + inlineKeyLengthOffset, true);
+    const m = other.view.getUint16(other.cell + inlineKeyLengthOffset, true);
     const both = n < m ? n : m;
     let i = this.common;
     while (i < both && a[k + i] === b[l + i]) i++;
@@ -131,59 +131,59 @@ export class LeafReader extends Cell {
   }
 
   compareKey(key: Uint8Array): number {
-    return this.#of.compareKeyOf(this, key);
+    return this.#currentTree.compareKeyOf(this, key);
   }
 
   /** A copy of the cell's key. */
   key(): Buffer {
-    return this.#of.keyOf(this);
+    return this.#currentTree.keyOf(this);
   }
 
   /** Copies the key into `into`, which must be long enough. */
   copyKey(into: Buffer): void {
-    const from = this.cell + leafCellHeader;
-    if (this.flags & cellFlag.longKey) this.key().copy(into);
+    const from = this.cell + leafCellHeaderBytes;
+    if (this.flags & indexCellFlag.longKey) this.key().copy(into);
     else this.bytes.copy(into, 0, from, from + this.keyBytes);
   }
 
-  get #of(): Tree {
-    return this.#tree as Tree;
+  get #currentTree(): IndexBTree {
+    return this.#tree as IndexBTree;
   }
 
   /** Goes to the first cell after this revision of the current key. */
   #seekAfter(main: number, sub: number): boolean {
-    return sub > 0 ? this.seek(this.#of, this.key(), main, sub - 1) : this.seek(this.#of, this.key(), main - 1, subMax);
+    return sub > 0 ? this.seek(this.#currentTree, this.key(), main, sub - 1) : this.seek(this.#currentTree, this.key(), main - 1, subRevisionSentinel);
   }
 
   /** `isThere`: whether the tree is at a cell. */
-  #enterLeaf(tree: Tree, isThere: boolean): boolean {
+  #enterLeaf(tree: IndexBTree, isThere: boolean): boolean {
     this.isAtEnd = !isThere;
     if (!isThere) return false;
     tree.copyLeaf(this.bytes);
     this.#depth = tree.savePath(this.#path);
     this.#index = tree.index;
-    this.#count = this.view.getUint16(countAt, true);
-    this.#prefix = this.view.getUint32(prefixAt, true);
+    this.#count = this.view.getUint16(cellCountOffset, true);
+    this.#prefix = this.view.getUint32(prefixLengthOffset, true);
     this.common = -1;
     this.#isLeafInside = undefined;
-    this.#aim();
+    this.#pointAtCell();
     return true;
   }
 
   /** Number of leading bytes that the key has in common with that of another cell; at least `from`. */
-  #commonWith({ bytes, view }: LeafReader, cell: number, from: number): number {
+  #commonPrefixLength({ bytes, view }: IndexLeafReader, cell: number, from: number): number {
     const b = this.bytes;
-    const k = this.cell + leafCellHeader;
-    const l = cell + leafCellHeader;
-    const n = this.view.getUint16(this.cell + inlineAt, true);
-    const m = view.getUint16(cell + inlineAt, true);
+    const k = this.cell + leafCellHeaderBytes;
+    const l = cell + leafCellHeaderBytes;
+    const n = this.view.getUint16(this.cell + inlineKeyLengthOffset, true);
+    const m = view.getUint16(cell + inlineKeyLengthOffset, true);
     const max = Math.min(n, m, commonMax);
     let i = from;
     while (i < max && b[k + i] === bytes[l + i]) i++;
     return i < max ? i : max;
   }
 
-  #aim(): void {
-    this.cell = this.view.getUint16(pageHeader + slotBytes * this.#index, true);
+  #pointAtCell(): void {
+    this.cell = this.view.getUint16(indexPageHeaderBytes + cellSlotBytes * this.#index, true);
   }
 }

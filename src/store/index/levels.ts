@@ -4,30 +4,30 @@
  * becomes a run when it has an eighth of the size of the cache, and so on. Runs are merged a little
  * with each write, so that the bytes written for a key hardly grow with the store.
  */
-import { FormerVersion } from './former-version.ts';
-import { FilterSearch, hashKey, KeyFilter } from './key-filter.ts';
-import { inlineKeyMax, leafCellHeader, pageBytes, pageLayout, slotBytes } from './page-format.ts';
-import type { PageStore } from './page-store.ts';
-import { linkVersions, type Run, type RunState } from './run.ts';
-import { RunMerge } from './run-merge.ts';
-import { planMerge } from './run-plan.ts';
-import { Tree } from './tree.ts';
+import { PreviousVersionCache } from './former-version.ts';
+import { BloomFilterBatchLookup, murmurHashKey, KeyBloomFilter } from './key-filter.ts';
+import { inlineKeyBytesMax, leafCellHeaderBytes, indexPageBytes, indexPageLayout, cellSlotBytes } from './page-format.ts';
+import type { IndexPageStore } from './page-store.ts';
+import { updateVersionFlags, type IndexRun, type IndexRunState } from './run.ts';
+import { IndexRunMerger } from './run-merge.ts';
+import { planRunMerge } from './run-plan.ts';
+import { IndexBTree } from './tree.ts';
 
 /**
  * The only tree is given up when the index has this many times the size of the cache, and …
  */
-const cacheTimes = 1.5;
+const singleTreeCacheRatio = 1.5;
 /**
  * … one write in four has to write another page. With keys in order, that is one in forty at any
  * size, and one tree is best.
  */
 const writesPerPage = 4;
 /** Number of writes for which the pages are counted, so that a few checkpoints are among them. */
-const writesWatched = 64 * 1024;
+const writeSampleSize = 64 * 1024;
 /** Smallest size at which the youngest tree becomes a run, in bytes. */
 const runBytesMin = 256 * 1024;
 /** A version without its key, in bytes. */
-const versionBytes = slotBytes + leafCellHeader + 12;
+const versionBytes = cellSlotBytes + leafCellHeaderBytes + 12;
 /**
  * Number of bytes that are moved for each byte written and each run. A faster pace leaves fewer runs to
  * read, but slows writes while the largest ones are merged. Cells are moved equally often at any pace.
@@ -36,18 +36,18 @@ const mergePace = 0.6;
 /** Largest size of the cells that are moved at a time, which takes some 0.1 ms. */
 const sliceBytesMax = 16 * 1024;
 
-export class Levels {
-  readonly #store: PageStore;
+export class KeyIndexLevels {
+  readonly #store: IndexPageStore;
   /** The youngest first, which takes all new versions. */
-  readonly runs: Run[];
+  readonly runs: IndexRun[];
   /** What older runs have of the key that was looked up last. */
-  readonly former = new FormerVersion();
-  readonly #filters: FilterSearch;
+  readonly former = new PreviousVersionCache();
+  readonly #filters: BloomFilterBatchLookup;
   readonly #runBytes: number;
   readonly #sliceBytes: number;
   /** Whether to give up the only tree as soon as it has the size of a run. */
   readonly #isEager: boolean;
-  #merge: RunMerge | undefined;
+  #merge: IndexRunMerger | undefined;
   /** Bytes that may be moved between runs. */
   #credit = 0;
   /** Number of writes since the changed pages were last counted, and their number at that time. */
@@ -59,34 +59,34 @@ export class Levels {
    * @param runBytes  size at which the youngest tree becomes a run, even if the index fits the
    * cache; for tests
    */
-  constructor(store: PageStore, root: number, states: readonly RunState[] | undefined, runBytes: number | undefined) {
+  constructor(store: IndexPageStore, root: number, states: readonly IndexRunState[] | undefined, runBytes: number | undefined) {
     this.#store = store;
-    this.#filters = new FilterSearch(store);
+    this.#filters = new BloomFilterBatchLookup(store);
     this.#isEager = runBytes !== undefined;
     this.#runBytes = runBytes ?? Math.max(runBytesMin, store.cacheBytes / 8);
     this.#sliceBytes = Math.min(sliceBytesMax, Math.ceil(this.#runBytes / 8));
     this.runs =
       states === undefined
-        ? [{ tree: new Tree(store, root), filter: undefined, bytes: 0, inputs: 0 }]
+        ? [{ tree: new IndexBTree(store, root), filter: undefined, bytes: 0, inputs: 0 }]
         : states.map(({ root, filter, bytes, inputs }) => ({
-            tree: new Tree(store, root),
-            filter: filter && new KeyFilter(store, filter),
+            tree: new IndexBTree(store, root),
+            filter: filter && new KeyBloomFilter(store, filter),
             bytes,
             inputs,
           }));
   }
 
-  get youngest(): Tree {
+  get youngest(): IndexBTree {
     return this.#top.tree;
   }
   get isSingle(): boolean {
     return this.runs.length === 1;
   }
-  get trees(): Tree[] {
+  get trees(): IndexBTree[] {
     return this.runs.map((run) => run.tree);
   }
   /** Undefined for a single tree, whose root is enough. */
-  get states(): readonly RunState[] | undefined {
+  get states(): readonly IndexRunState[] | undefined {
     if (this.isSingle) return undefined;
     return this.runs.map(({ tree, filter, bytes, inputs }) => ({ root: tree.root, filter: filter?.state, bytes, inputs }));
   }
@@ -95,11 +95,11 @@ export class Levels {
    * Searches several trees for the newest version of a key at or before a revision, beginning with
    * the tree number `from`. @returns the tree, which is at that version
    */
-  search(key: Uint8Array, main: number, sub: number, from: number): Tree | undefined {
+  search(key: Uint8Array, main: number, sub: number, from: number): IndexBTree | undefined {
     const mayHave = this.#filters.ask(this.runs, key);
     for (let i = from; i < this.runs.length; i++) {
       if (mayHave[i] === 0) continue;
-      const { tree } = this.runs[i] as Run;
+      const { tree } = this.runs[i] as IndexRun;
       if (tree.seek(key, main, sub) && tree.compareKey(key) === 0) return tree;
     }
     return undefined;
@@ -108,9 +108,9 @@ export class Levels {
   /**
    * Called before a version is added: keeps the trees in shape, which may replace the youngest one.
    */
-  tend(keyBytes: number): void {
+  maintainLevels(keyBytes: number): void {
     const top = this.#top;
-    const bytes = versionBytes + Math.min(keyBytes, inlineKeyMax);
+    const bytes = versionBytes + Math.min(keyBytes, inlineKeyBytesMax);
     top.bytes += bytes;
     if (this.isSingle) {
       if (this.#isEager ? top.bytes >= this.#runBytes : this.#isTooLarge()) this.#addTop();
@@ -119,24 +119,24 @@ export class Levels {
     if (top.bytes >= this.#runBytes) this.#addTop();
     // The more runs there are, the faster they are merged.
     this.#credit += bytes * this.runs.length * mergePace;
-    for (; this.#credit >= this.#sliceBytes; this.#credit -= this.#sliceBytes) this.#work();
+    for (; this.#credit >= this.#sliceBytes; this.#credit -= this.#sliceBytes) this.#mergeSlice();
   }
 
   /** Called when a key was added to the youngest tree that had no version of it. */
   keyAdded(key: Uint8Array): void {
-    this.#top.filter?.add(hashKey(key));
+    this.#top.filter?.add(murmurHashKey(key));
   }
 
   /**
    * Called when the newest version of a key in a tree was removed. `live`: whether the key exists in
    * older runs.
    */
-  newestRemoved(tree: Tree, key: Uint8Array, live: boolean): void {
-    linkVersions(this.runs.slice(0, 1 + this.runs.findIndex((run) => run.tree === tree)), key, live);
+  newestRemoved(tree: IndexBTree, key: Uint8Array, live: boolean): void {
+    updateVersionFlags(this.runs.slice(0, 1 + this.runs.findIndex((run) => run.tree === tree)), key, live);
   }
 
-  get #top(): Run {
-    return this.runs[0] as Run;
+  get #top(): IndexRun {
+    return this.runs[0] as IndexRun;
   }
 
   /** Most keys in the youngest tree, and so in a part of a filter. */
@@ -145,39 +145,39 @@ export class Levels {
   }
 
   #isTooLarge(): boolean {
-    if (++this.#writes < writesWatched) return false;
+    if (++this.#writes < writeSampleSize) return false;
     const { changedPages, livePages, cacheBytes } = this.#store;
     const changed = changedPages - this.#changedPages;
     this.#writes = 0;
     this.#changedPages = changedPages;
-    return changed * writesPerPage >= writesWatched && livePages * pageBytes >= cacheTimes * cacheBytes;
+    return changed * writesPerPage >= writeSampleSize && livePages * indexPageBytes >= singleTreeCacheRatio * cacheBytes;
   }
 
   /** Makes the youngest tree a run, and begins a new one. */
   #addTop(): void {
     const store = this.#store;
-    store.layout = Math.max(store.layout, pageLayout.runs);
+    store.layout = Math.max(store.layout, indexPageLayout.runs);
     // What was added before the store was opened is not counted.
-    if (this.isSingle && !this.#isEager) this.#top.bytes = store.livePages * pageBytes;
+    if (this.isSingle && !this.#isEager) this.#top.bytes = store.livePages * indexPageBytes;
     this.former.forget();
-    this.runs.unshift({ tree: new Tree(store, 0), filter: KeyFilter.create(store, this.#runKeys), bytes: 0, inputs: 0 });
+    this.runs.unshift({ tree: new IndexBTree(store, 0), filter: KeyBloomFilter.create(store, this.#runKeys), bytes: 0, inputs: 0 });
     this.dropEmpty();
     this.#beginMerge();
   }
 
   /** Moves a slice of the youngest merge, so that few small runs collect before the large ones. */
-  #work(): void {
+  #mergeSlice(): void {
     const at = this.runs.findIndex((run) => run.inputs > 0);
     const output = this.runs[at];
     if (output === undefined) return;
-    this.#merge ??= new RunMerge(this.#sliceBytes);
-    if (this.#merge.move(output, this.#inputsOf(at))) return;
+    this.#merge ??= new IndexRunMerger(this.#sliceBytes);
+    if (this.#merge.move(output, this.#mergeInputs(at))) return;
     this.dropEmpty();
     this.#beginMerge();
   }
 
   /** The runs that are being merged into the one with this number. */
-  #inputsOf(at: number): Run[] {
+  #mergeInputs(at: number): IndexRun[] {
     return this.runs.slice(at + 1, at + 1 + (this.runs[at]?.inputs ?? 0));
   }
 
@@ -185,8 +185,8 @@ export class Levels {
   dropEmpty(): void {
     const { runs } = this;
     for (let i = 1; i < runs.length;) {
-      const run = runs[i] as Run;
-      const inputs = this.#inputsOf(i);
+      const run = runs[i] as IndexRun;
+      const inputs = this.#mergeInputs(i);
       if (inputs.some(({ tree }) => !tree.isEmpty)) {
         i += 1 + inputs.length;
         continue;
@@ -207,15 +207,15 @@ export class Levels {
 
   #beginMerge(): void {
     const { runs } = this;
-    const plan = planMerge(runs);
+    const plan = planRunMerge(runs);
     if (plan === undefined) return;
-    const keys = runs.slice(plan.from, plan.from + plan.count).reduce((sum, run) => sum + keysMaxOf(run), 0);
-    const filter = KeyFilter.create(this.#store, keys, this.#runKeys);
-    runs.splice(plan.from, 0, { tree: new Tree(this.#store, 0), filter, bytes: 0, inputs: plan.count });
+    const keys = runs.slice(plan.from, plan.from + plan.count).reduce((sum, run) => sum + estimateKeysMax(run), 0);
+    const filter = KeyBloomFilter.create(this.#store, keys, this.#runKeys);
+    runs.splice(plan.from, 0, { tree: new IndexBTree(this.#store, 0), filter, bytes: 0, inputs: plan.count });
   }
 }
 
 /** Most keys in a run. A tree counts only its live keys, but a filter has the deleted ones too. */
-function keysMaxOf({ filter, bytes }: Run): number {
+function estimateKeysMax({ filter, bytes }: IndexRun): number {
   return filter?.keys ?? Math.ceil(bytes / versionBytes);
 }

@@ -9,31 +9,31 @@
  *             (a, 5) (b, 4)
  *   oldest    (b, 2) (c, 1)
  */
-import { cellFlag } from './page-format.ts';
-import { LeafReader } from './leaf-reader.ts';
-import type { Tree } from './tree.ts';
+import { indexCellFlag } from './page-format.ts';
+import { IndexLeafReader } from './leaf-reader.ts';
+import type { IndexBTree } from './tree.ts';
 
 /** Number of keys that a cursor may still look at; −1 after it had to stop. */
-export interface Looks {
+export interface KeyScanBudget {
   left: number;
 }
 
-export class MergedCells {
+export class MergedCellCursor {
   /** One reader for each tree; kept for the next search. */
-  readonly #readers: LeafReader[] = [];
+  readonly #readers: IndexLeafReader[] = [];
   /** The readers that are not at their end, by key; those with the same key youngest first. */
-  readonly #order: LeafReader[] = [];
+  readonly #order: IndexLeafReader[] = [];
   /** Number of trees with the current key. Their readers come first in the order. */
   #ties = 0;
   /** Whether the current cell is the first one of its key since the search began. */
   isFirst = false;
 
   /** Goes to the first cell at or after (key, main, sub). @returns false when there is none */
-  seek(trees: readonly Tree[], key: Uint8Array, main: number, sub: number): boolean {
+  seek(trees: readonly IndexBTree[], key: Uint8Array, main: number, sub: number): boolean {
     this.#order.length = 0;
     this.#ties = 0;
     for (const [age, tree] of trees.entries()) {
-      const reader = (this.#readers[age] ??= new LeafReader(age));
+      const reader = (this.#readers[age] ??= new IndexLeafReader(age));
       if (!reader.seek(tree, key, main, sub)) continue;
       this.#order.unshift(reader);
       this.#sink(reader);
@@ -42,19 +42,19 @@ export class MergedCells {
   }
 
   /** The reader at the current cell. Only valid after a call that has returned true. */
-  get current(): LeafReader {
-    return this.#order[0] as LeafReader;
+  get current(): IndexLeafReader {
+    return this.#order[0] as IndexLeafReader;
   }
   /** The reader of the oldest tree that has more versions of the current key. */
-  get oldest(): LeafReader {
-    return this.#order[this.#ties - 1] as LeafReader;
+  get oldest(): IndexLeafReader {
+    return this.#order[this.#ties - 1] as IndexLeafReader;
   }
 
   /** Goes to the next cell. */
   step(): boolean {
     const reader = this.current;
     this.isFirst = false;
-    if (reader.step() && (reader.flags & cellFlag.newest) === 0) return true;
+    if (reader.step() && (reader.flags & indexCellFlag.newest) === 0) return true;
     this.#leaveKey(reader);
     return this.#ties > 0 || this.#beginKey();
   }
@@ -77,12 +77,12 @@ export class MergedCells {
    * @param looks  limits the keys that are looked at. When none is left, the result is false, and the
    * position is at the next key
    */
-  toVisible(rev: number, end: Uint8Array, looks: Looks): boolean {
+  toVisible(rev: number, end: Uint8Array, looks: KeyScanBudget): boolean {
     for (let reader = this.#order[0]; reader !== undefined; reader = this.#order[0]) {
       if (end.length > 0 && !reader.isInside(end)) return false;
       if (looks.left-- === 0) return false;
       if (reader.main > rev && !this.#toRevision(rev)) this.#beginKey();
-      else if ((this.current.flags & cellFlag.tombstone) === 0) return true;
+      else if ((this.current.flags & indexCellFlag.tombstone) === 0) return true;
       else this.nextKey();
     }
     return false;
@@ -99,7 +99,7 @@ export class MergedCells {
   }
 
   /** Called when the first reader has left the current key. */
-  #leaveKey(reader: LeafReader): void {
+  #leaveKey(reader: IndexLeafReader): void {
     this.#ties--;
     if (reader.isAtEnd) this.#order.shift();
     else this.#sink(reader);
@@ -111,14 +111,14 @@ export class MergedCells {
    * Most comparisons need no bytes of the keys. Let `a` be less than `b` and `c`. If `b` has more
    * bytes in common with `a` than `c` has, `b` is less than `c`; with fewer, it is greater.
    */
-  #sink(reader: LeafReader): void {
+  #sink(reader: IndexLeafReader): void {
     const order = this.#order;
     /** Number of bytes in common with the reader before; −1 = not known. */
     let { common } = reader;
     let isTied = false;
     let at = 0;
     for (; at + 1 < order.length; at++) {
-      const next = order[at + 1] as LeafReader;
+      const next = order[at + 1] as IndexLeafReader;
       if (at < this.#ties) {
         if (common < 0) {
           reader.compareTo(next, 0);

@@ -67,49 +67,49 @@
  * Bitmap page: bits from byte 16 on. Bit i is set when the row that starts in the i-th 32 bytes of
  * a stretch of a log file is dead. Filters of key trees consist of pages of this type as well.
  */
-export const pageBytes = 4096;
-export const pageHeader = 16;
-export const slotBytes = 6;
-export const overflowData = pageBytes - pageHeader;
+export const indexPageBytes = 4096;
+export const indexPageHeaderBytes = 16;
+export const cellSlotBytes = 6;
+export const overflowDataBytes = indexPageBytes - indexPageHeaderBytes;
 /** Number of bits in one bitmap page. */
-export const bitmapBits = (pageBytes - pageHeader) * 8;
+export const bitsPerBitmapPage = (indexPageBytes - indexPageHeaderBytes) * 8;
 
 /** Fields of a page's header. */
-export const typeAt = 4;
+export const pageTypeOffset = 4;
 // Leaves and branches: number of cells, start of the cell area, its dead bytes, common prefix.
-export const countAt = 6;
-export const cellsAt = 8;
-export const holesAt = 10;
-export const prefixAt = 12;
+export const cellCountOffset = 6;
+export const cellAreaOffset = 8;
+export const deadBytesOffset = 10;
+export const prefixLengthOffset = 12;
 // Overflow pages: bytes used, further cells that refer to the chain, number of the next page.
-export const usedAt = 6;
-export const sharedAt = 8;
-export const nextAt = 12;
+export const overflowUsedOffset = 6;
+export const overflowRefCountOffset = 8;
+export const overflowNextOffset = 12;
 
 /** Fields of a cell; the last three of a leaf's or a branch's alone. */
-export const inlineAt = 1;
-export const mainHighAt = 3;
-export const mainLowAt = 5;
-export const subAt = 9;
-export const payloadBytesAt = 13;
-export const childAt = 13;
-export const liveAt = 17;
+export const inlineKeyLengthOffset = 1;
+export const mainRevHighOffset = 3;
+export const mainRevLowOffset = 5;
+export const subRevOffset = 9;
+export const payloadLengthOffset = 13;
+export const childPageOffset = 13;
+export const liveCountOffset = 17;
 
-export const pageType = { leaf: 1, branch: 2, overflow: 3, bitmap: 4 } as const;
+export const indexPageType = { leaf: 1, branch: 2, overflow: 3, bitmap: 4 } as const;
 
-export const cellFlag = { tombstone: 1, newest: 2, longKey: 4, longPayload: 8, lease: 16, counted: 32, olderLive: 64 } as const;
-export const leafCellHeader = 15;
-export const branchCellHeader = 21;
+export const indexCellFlag = { tombstone: 1, newest: 2, longKey: 4, longPayload: 8, lease: 16, counted: 32, olderLive: 64 } as const;
+export const leafCellHeaderBytes = 15;
+export const branchCellHeaderBytes = 21;
 /** Longer keys use overflow pages, so that at least eight cells fit in a page. */
-export const inlineKeyMax = 400;
+export const inlineKeyBytesMax = 400;
 /**
  * Number of inline bytes of a long key whose overflow pages are shared with another version, so
  * that the size of a version does not grow with the key. The head in the slot needs four bytes
  * after the shared prefix, so the prefix of such a page is at most this long.
  */
-export const sharedKeyInline = 64;
-export const sharedPrefixMax = sharedKeyInline - 4;
-export const inlinePayloadMax = 512;
+export const sharedKeyInlineBytes = 64;
+export const sharedPrefixMax = sharedKeyInlineBytes - 4;
+export const inlinePayloadBytesMax = 512;
 
 /**
  * The layouts of the pages; the number is the last digit of the checkpoint's magic. Each layout
@@ -117,11 +117,11 @@ export const inlinePayloadMax = 512;
  * the index, so a store uses the first one until it has long keys that versions share, or several
  * key trees. Layout 5 had other filters; such an index is built again.
  */
-export const pageLayout = { plain: 3, sharedKeys: 4, runs: 6 } as const;
+export const indexPageLayout = { plain: 3, sharedKeys: 4, runs: 6 } as const;
 
 /** Sorts before every revision of a key; no stored revision reaches it. */
-export const revisionMax = 2 ** 48 - 1;
-export const subMax = 0xffffffff;
+export const mainRevisionSentinel = 2 ** 48 - 1;
+export const subRevisionSentinel = 0xffffffff;
 
 /**
  * An index page differs from what was written, or cannot be read (`cause` then has the reason: EIO,
@@ -140,7 +140,7 @@ export class IndexPageError extends Error {
 }
 
 /** The index has to be rebuilt, which the next open does. No data is lost. */
-export class IndexLostError extends Error {
+export class IndexRebuildNeededError extends Error {
   readonly code = 'index-lost';
   readonly path: string;
 

@@ -10,7 +10,7 @@
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile, type DiskOp } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
-import { IndexLostError, IndexPageError, pageBytes, pageLayout, pageType } from './page-format.ts';
+import { IndexRebuildNeededError, IndexPageError, indexPageBytes, indexPageLayout, indexPageType } from './page-format.ts';
 
 /** Frames per allocation: 1 MiB. Memory is allocated when it is needed. */
 const chunkFrames = 256;
@@ -21,7 +21,7 @@ const stagingPages = 128;
  * Number of staging buffers that are kept for reuse: 2 MiB, enough for a fast disk. A slow disk
  * needs more, which are freed afterwards.
  */
-const stagingKept = 4;
+const pooledStagingMax = 4;
 /**
  * Number of frames that are checked to evict one. If nearly all are dirty, the cache grows instead
  * of searching all of them each time.
@@ -35,7 +35,7 @@ const movedPagesMax = 256;
 /** The file is truncated only if it has more free slots than this (1 MiB). */
 const freeSlotsKept = 256;
 /** Number of new pages that a checkpoint writes in the order of their allocation. */
-const birthsOrderedMax = 64 * 1024;
+const orderedNewPagesMax = 64 * 1024;
 /** Smallest cache: with fewer frames one tree operation could need all of them. */
 const framesMin = 64;
 
@@ -51,14 +51,14 @@ const pending = 2;
 const held = 4;
 
 /** The state of the page store in a checkpoint descriptor. The receiver owns the arrays. */
-export interface PageTable {
+export interface IndexPageTable {
   /** All page numbers in use are below this; number 0 is never used. */
   readonly pageCount: number;
   /** For each page number, its slot + 1; 0 if the number is free. */
   readonly slots: Uint32Array;
   readonly crcs: Uint32Array;
   readonly slotCount: number;
-  /** The oldest layout that can express all pages: one of `pageLayout`. */
+  /** The oldest layout that can express all pages: one of `indexPageLayout`. */
   readonly layout: number;
 }
 
@@ -74,7 +74,7 @@ interface RunningCheckpoint {
   opsBytes: number;
 }
 
-export class PageStore {
+export class IndexPageStore {
   /** The frames' memory. Frame f is in `chunks[f >> 8]`, at offset `(f & 255) << 12`. */
   readonly chunks: Buffer[] = [];
   readonly views: DataView[] = [];
@@ -90,8 +90,8 @@ export class PageStore {
    * the store opens.
    */
   onDamage: ((error: IndexPageError) => Error) | undefined;
-  /** See `PageTable`. Never decreases. */
-  layout: number = pageLayout.plain;
+  /** See `IndexPageTable`. Never decreases. */
+  layout: number = indexPageLayout.plain;
   /**
    * Incremented for each page that has to be written because it has changed; the same page counts
    * once for each checkpoint.
@@ -114,8 +114,8 @@ export class PageStore {
   #recent = new Uint8Array(0);
   #stamp = new Uint32Array(0);
   /** For each frame with a new page: how many pages were allocated before it since the last checkpoint. */
-  #birth = new Uint32Array(0);
-  #births = 0;
+  #allocationOrder = new Uint32Array(0);
+  #allocationCount = 0;
   #frames = 0;
   #freeFrames: number[] = [];
   #hand = 0;
@@ -145,7 +145,7 @@ export class PageStore {
 
   private constructor(file: DiskFile, cacheBytes: number, spill: boolean) {
     this.#file = file;
-    this.#framesMax = Math.max(framesMin, Math.floor(cacheBytes / pageBytes));
+    this.#framesMax = Math.max(framesMin, Math.floor(cacheBytes / indexPageBytes));
     this.spill = spill;
   }
 
@@ -153,13 +153,13 @@ export class PageStore {
    * Creates an empty store, and discards the file's old content. No checkpoint may refer to it any
    * more.
    */
-  static create(options: { disk: Disk; path: string; cacheBytes: number }): PageStore {
+  static create(options: { disk: Disk; path: string; cacheBytes: number }): IndexPageStore {
     const file = options.disk.open(options.path, { write: true, create: true, truncate: true });
-    return new PageStore(file, options.cacheBytes, true);
+    return new IndexPageStore(file, options.cacheBytes, true);
   }
 
   /** @throws IndexPageError if the file cannot be opened, or the table is inconsistent */
-  static open(options: { disk: Disk; path: string; cacheBytes: number; table: PageTable }): PageStore {
+  static open(options: { disk: Disk; path: string; cacheBytes: number; table: IndexPageTable }): IndexPageStore {
     const { path } = options;
     const { pageCount, slots, crcs, slotCount } = options.table;
     let file: DiskFile;
@@ -169,7 +169,7 @@ export class PageStore {
       if (!(error instanceof DiskError)) throw error;
       throw new IndexPageError({ path, offset: 0, what: `cannot be opened: ${error.code}`, cause: error });
     }
-    const store = new PageStore(file, options.cacheBytes, false);
+    const store = new IndexPageStore(file, options.cacheBytes, false);
     store.layout = options.table.layout;
     store.isCheckpointed = true;
     store.#growPages(pageCount);
@@ -186,7 +186,7 @@ export class PageStore {
       else {
         if (slot > slotCount || store.#slotUsed[slot - 1] !== 0) {
           file.close();
-          throw new IndexPageError({ path, offset: (slot - 1) * pageBytes, what: `page ${id} lies where another one does` });
+          throw new IndexPageError({ path, offset: (slot - 1) * indexPageBytes, what: `page ${id} lies where another one does` });
         }
         store.#slotUsed[slot - 1] = 1;
         used++;
@@ -200,11 +200,11 @@ export class PageStore {
     return this.#file;
   }
   get fileBytes(): number {
-    return this.#slotCount * pageBytes;
+    return this.#slotCount * indexPageBytes;
   }
   /** Memory for pages, without those that wait for the disk. */
   get cacheBytes(): number {
-    return this.#framesMax * pageBytes;
+    return this.#framesMax * indexPageBytes;
   }
   get dirtyPages(): number {
     return this.#dirtyCount;
@@ -234,7 +234,7 @@ export class PageStore {
   get excessBytes(): number {
     const c = this.#checkpoint;
     const bound = this.#dirtyCount + (c === undefined ? 0 : c.frames.length - c.written);
-    return Math.max(0, bound - this.#framesMax) * pageBytes;
+    return Math.max(0, bound - this.#framesMax) * indexPageBytes;
   }
 
   /** Starts an operation. Frames fetched from now on are not evicted until the next call. */
@@ -288,15 +288,15 @@ export class PageStore {
     }
     this.#bind(f, id);
     this.#state[f] = dirty;
-    this.#birth[f] = this.#births++;
+    this.#allocationOrder[f] = this.#allocationCount++;
     this.#dirtyCount++;
     const b = this.chunks[f >> chunkShift] as Buffer;
-    const o = (f & (chunkFrames - 1)) * pageBytes;
-    b.fill(0, o, o + pageBytes);
+    const o = (f & (chunkFrames - 1)) * indexPageBytes;
+    b.fill(0, o, o + indexPageBytes);
     const v = this.views[f >> chunkShift] as DataView;
     v.setUint32(o, id, true);
     v.setUint8(o + 4, type);
-    if (type === pageType.leaf || type === pageType.branch) v.setUint16(o + 8, pageBytes, true);
+    if (type === indexPageType.leaf || type === indexPageType.branch) v.setUint16(o + 8, indexPageBytes, true);
     return id;
   }
 
@@ -329,7 +329,7 @@ export class PageStore {
     const frames = this.#dirtyFrames();
     for (const f of frames) this.#state[f] = pending;
     this.#dirtyCount = 0;
-    this.#births = 0;
+    this.#allocationCount = 0;
     const pageCount = this.#pageCount;
     this.#checkpoint = {
       frames,
@@ -352,11 +352,11 @@ export class PageStore {
    */
   #dirtyFrames(): Int32Array {
     const frames = new Int32Array(this.#dirtyCount);
-    const byBirth = new Int32Array(Math.min(this.#births, birthsOrderedMax)).fill(-1);
+    const byBirth = new Int32Array(Math.min(this.#allocationCount, orderedNewPagesMax)).fill(-1);
     let others = frames.length;
     for (let f = 0; f < this.#frames; f++) {
       if (((this.#state[f] as number) & dirty) === 0) continue;
-      const birth = this.#birth[f] as number;
+      const birth = this.#allocationOrder[f] as number;
       if (this.#slotOf[this.#pageOf[f] as number] === 0 && byBirth[birth] === -1) byBirth[birth] = f;
       else frames[--others] = f;
     }
@@ -390,7 +390,7 @@ export class PageStore {
       this.#stagedFrames.delete(b);
       for (const f of frames) this.#state[f] = (this.#state[f] as number) & ~held;
       if (this.#checkpoint !== undefined) this.#checkpoint.written += frames.length;
-      if (this.#stagingFree.length < stagingKept) this.#stagingFree.push(b);
+      if (this.#stagingFree.length < pooledStagingMax) this.#stagingFree.push(b);
     }
   }
 
@@ -413,7 +413,7 @@ export class PageStore {
   /**
    * The table for the checkpoint's descriptor. Call this when `stepCheckpoint` has returned false.
    */
-  checkpointTable(): PageTable {
+  checkpointTable(): IndexPageTable {
     const c = this.#running();
     return { ...c.table, slotCount: this.#slotCount };
   }
@@ -466,7 +466,7 @@ export class PageStore {
         this.touch(id);
       } catch (error) {
         // The member stops, and its next start builds the index again.
-        if (!(error instanceof IndexLostError)) throw error;
+        if (!(error instanceof IndexRebuildNeededError)) throw error;
         return;
       }
     }
@@ -531,13 +531,13 @@ export class PageStore {
         continue;
       }
       const kept = this.#growFrames();
-      const from = frameBase(f);
-      (chunks[frameChunk(f)] as Buffer).copy(this.chunks[frameChunk(kept)] as Buffer, frameBase(kept), from, from + pageBytes);
+      const from = cacheFrameOffset(f);
+      (chunks[cacheFrameChunk(f)] as Buffer).copy(this.chunks[cacheFrameChunk(kept)] as Buffer, cacheFrameOffset(kept), from, from + indexPageBytes);
       this.#bind(kept, id);
       this.#state[kept] = state[f] as number;
     }
     this.#stagingFree.length = 0;
-    return (chunks.length - this.chunks.length) * chunkFrames * pageBytes;
+    return (chunks.length - this.chunks.length) * chunkFrames * indexPageBytes;
   }
 
   #dropFrames(): void {
@@ -550,7 +550,7 @@ export class PageStore {
     this.#state = new Uint8Array(0);
     this.#recent = new Uint8Array(0);
     this.#stamp = new Uint32Array(0);
-    this.#birth = new Uint32Array(0);
+    this.#allocationOrder = new Uint32Array(0);
   }
 
   /**
@@ -600,24 +600,24 @@ export class PageStore {
     const old = this.#slotOf[id] as number;
     if (old !== 0) c.released.push(old - 1);
     const b = this.chunks[f >> chunkShift] as Buffer;
-    const o = (f & (chunkFrames - 1)) * pageBytes;
-    if (this.#staging === undefined || this.#stagingUsed === stagingPages * pageBytes) {
+    const o = (f & (chunkFrames - 1)) * indexPageBytes;
+    if (this.#staging === undefined || this.#stagingUsed === stagingPages * indexPageBytes) {
       this.#endRun();
       if (this.#staging !== undefined) this.#stagingFull.push(this.#staging);
       this.#staging = this.#takeStaging();
       this.#stagedFrames.set(this.#staging, []);
       this.#stagingUsed = 0;
       this.#runStart = 0;
-    } else if (slot !== this.#runSlot + (this.#stagingUsed - this.#runStart) / pageBytes) this.#endRun();
+    } else if (slot !== this.#runSlot + (this.#stagingUsed - this.#runStart) / indexPageBytes) this.#endRun();
     if (this.#runSlot < 0) {
       this.#runSlot = slot;
       this.#runStart = this.#stagingUsed;
     }
     const at = this.#stagingUsed;
-    b.copy(this.#staging, at, o, o + pageBytes);
+    b.copy(this.#staging, at, o, o + indexPageBytes);
     (this.#stagedFrames.get(this.#staging) as number[]).push(f);
-    this.#stagingUsed = at + pageBytes;
-    const crc = crc32(b.subarray(o, o + pageBytes));
+    this.#stagingUsed = at + indexPageBytes;
+    const crc = crc32(b.subarray(o, o + indexPageBytes));
     this.#slotOf[id] = slot + 1;
     this.#crcOf[id] = crc;
     c.table.slots[id] = slot + 1;
@@ -626,14 +626,14 @@ export class PageStore {
   }
 
   #takeStaging(): Buffer {
-    return this.#stagingFree.pop() ?? Buffer.allocUnsafeSlow(stagingPages * pageBytes);
+    return this.#stagingFree.pop() ?? Buffer.allocUnsafeSlow(stagingPages * indexPageBytes);
   }
 
   #endRun(): void {
     if (this.#runSlot < 0 || this.#staging === undefined) return;
     const c = this.#running();
     const bytes = this.#staging.subarray(this.#runStart, this.#stagingUsed);
-    c.ops.push({ kind: 'write', file: this.#file, bytes, position: this.#runSlot * pageBytes });
+    c.ops.push({ kind: 'write', file: this.#file, bytes, position: this.#runSlot * indexPageBytes });
     c.opsBytes += bytes.length;
     this.#runSlot = -1;
     this.#runStart = this.#stagingUsed;
@@ -641,17 +641,17 @@ export class PageStore {
 
   #load(id: number): number {
     const slot = this.#slotOf[id] ?? 0;
-    const offset = (slot - 1) * pageBytes;
-    if (slot === 0 || id <= 0 || id >= this.#pageCount) throw this.#damage(0, `page ${id} is not there`);
+    const offset = (slot - 1) * indexPageBytes;
+    if (slot === 0 || id <= 0 || id >= this.#pageCount) throw this.#corruptionError(0, `page ${id} is not there`);
     const f = this.#takeFrame();
     const b = this.chunks[f >> chunkShift] as Buffer;
-    const o = (f & (chunkFrames - 1)) * pageBytes;
-    const into = b.subarray(o, o + pageBytes);
+    const o = (f & (chunkFrames - 1)) * indexPageBytes;
+    const into = b.subarray(o, o + indexPageBytes);
     let what: string | undefined;
     let cause: unknown;
     try {
       const n = this.#file.read(into, offset);
-      if (n !== pageBytes) what = `page ${id}: the file ends before it does`;
+      if (n !== indexPageBytes) what = `page ${id}: the file ends before it does`;
       else if (crc32(into) !== this.#crcOf[id] || into.readUInt32LE(0) !== id) what = `page ${id}: checksum mismatch`;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -660,14 +660,14 @@ export class PageStore {
     }
     if (what !== undefined) {
       this.#freeFrames.push(f);
-      throw this.#damage(offset, what, cause);
+      throw this.#corruptionError(offset, what, cause);
     }
     this.#bind(f, id);
     this.#state[f] = clean;
     return f;
   }
 
-  #damage(offset: number, what: string, cause?: unknown): Error {
+  #corruptionError(offset: number, what: string, cause?: unknown): Error {
     const error = new IndexPageError({ path: this.#file.path, offset, what, cause });
     return this.onDamage?.(error) ?? error;
   }
@@ -723,10 +723,10 @@ export class PageStore {
     const old = this.#slotOf[id] as number;
     const slot = old !== 0 ? old - 1 : this.#allocateSlot();
     const b = this.chunks[f >> chunkShift] as Buffer;
-    const o = (f & (chunkFrames - 1)) * pageBytes;
-    const bytes = b.subarray(o, o + pageBytes);
+    const o = (f & (chunkFrames - 1)) * indexPageBytes;
+    const bytes = b.subarray(o, o + indexPageBytes);
     try {
-      this.#file.write(bytes, slot * pageBytes);
+      this.#file.write(bytes, slot * indexPageBytes);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       if (old === 0) this.#freeSlot(slot);
@@ -767,10 +767,10 @@ export class PageStore {
       this.#state = grow(this.#state, new Uint8Array(size));
       this.#recent = grow(this.#recent, new Uint8Array(size));
       this.#stamp = grow(this.#stamp, new Uint32Array(size));
-      this.#birth = grow(this.#birth, new Uint32Array(size));
+      this.#allocationOrder = grow(this.#allocationOrder, new Uint32Array(size));
     }
     if (f >> chunkShift === this.chunks.length) {
-      const memory = new ArrayBuffer(chunkFrames * pageBytes);
+      const memory = new ArrayBuffer(chunkFrames * indexPageBytes);
       this.chunks.push(Buffer.from(memory));
       this.views.push(new DataView(memory));
     }
@@ -818,9 +818,9 @@ function grow<T extends Int32Array | Uint32Array | Uint8Array>(from: T, to: T): 
 }
 
 /** Offset of a frame's memory in its chunk. */
-export function frameBase(f: number): number {
-  return (f & (chunkFrames - 1)) * pageBytes;
+export function cacheFrameOffset(f: number): number {
+  return (f & (chunkFrames - 1)) * indexPageBytes;
 }
-export function frameChunk(f: number): number {
+export function cacheFrameChunk(f: number): number {
   return f >> chunkShift;
 }

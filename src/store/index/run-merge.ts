@@ -7,16 +7,16 @@
  * for runs demands.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { cellFlag, inlineAt, inlineKeyMax, leafCellHeader, payloadBytesAt, revisionMax, subMax } from './page-format.ts';
-import { hashKey } from './key-filter.ts';
-import type { LeafReader } from './leaf-reader.ts';
-import { MergedCells } from './merged-cells.ts';
-import { linkVersions, type Run } from './run.ts';
-import { countBytes, shortPayload } from './version-cell.ts';
+import { indexCellFlag, inlineKeyLengthOffset, inlineKeyBytesMax, leafCellHeaderBytes, payloadLengthOffset, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import { murmurHashKey } from './key-filter.ts';
+import type { IndexLeafReader } from './leaf-reader.ts';
+import { MergedCellCursor } from './merged-cells.ts';
+import { updateVersionFlags, type IndexRun } from './run.ts';
+import { versionFieldBytes, basePayloadBytes } from './version-cell.ts';
 
 /** Largest cell of a key tree: a long key, and all fields of the payload. */
-const cellBytesMax = leafCellHeader + inlineKeyMax + 8 + 20 + countBytes;
-const cellBytesMin = leafCellHeader + 12;
+const cellBytesMax = leafCellHeaderBytes + inlineKeyBytesMax + 8 + 20 + versionFieldBytes;
+const cellBytesMin = leafCellHeaderBytes + 12;
 
 /** A key with versions on both sides of the border between two slices. */
 interface SplitKey {
@@ -25,8 +25,8 @@ interface SplitKey {
   readonly live: boolean;
 }
 
-export class RunMerge {
-  readonly #cells = new MergedCells();
+export class IndexRunMerger {
+  readonly #cells = new MergedCellCursor();
   readonly #sliceBytes: number;
   readonly #staged: Buffer;
   readonly #stagedView: DataView;
@@ -41,10 +41,10 @@ export class RunMerge {
   }
 
   /** Moves one slice. @returns false when the inputs are empty */
-  move(output: Run, inputs: readonly Run[]): boolean {
+  move(output: IndexRun, inputs: readonly IndexRun[]): boolean {
     const cells = this.#cells;
     const trees = inputs.map((run) => run.tree);
-    if (!cells.seek(trees, emptyBytes, revisionMax, subMax)) return false;
+    if (!cells.seek(trees, emptyBytes, mainRevisionSentinel, subRevisionSentinel)) return false;
     const split: SplitKey[] = [];
     const before = output.tree.lastKey();
     /** Whether the key of the current cell already has newer versions in the output. */
@@ -66,18 +66,18 @@ export class RunMerge {
     let more = true;
     while (more && bytes < this.#sliceBytes) {
       const cell = cells.current;
-      const run = inputs[cell.age] as Run;
+      const run = inputs[cell.age] as IndexRun;
       if (cells.isFirst && count > 0) {
         isContinued = false;
         live = isLive(cells.oldest);
       }
       const isNewest = cells.isFirst && !isContinued;
-      if (isNewest) output.filter?.add(hashOf(cell));
+      if (isNewest) output.filter?.add(hashCellKey(cell));
       const size = isNewest ? this.#stageNewest(cell, bytes, live) : this.#stageOlder(cell, bytes);
       const { keyPages } = cell;
       if (isNewest) shared = keyPages;
       else if (keyPages !== shared) {
-        this.#staged.writeUInt32LE(shared, bytes + leafCellHeader + cell.view.getUint16(cell.cell + inlineAt, true) + 4);
+        this.#staged.writeUInt32LE(shared, bytes + leafCellHeaderBytes + cell.view.getUint16(cell.cell + inlineKeyLengthOffset, true) + 4);
         exchanged.push({ former: keyPages, shared });
       }
       this.#sizes[count++] = size;
@@ -93,29 +93,29 @@ export class RunMerge {
     output.bytes += bytes;
     for (const [i, tree] of trees.entries()) tree.removeFirst(taken[i] as number);
     for (const pages of exchanged) output.tree.exchangeKeyPages(pages);
-    for (const { key, live } of split) linkVersions([output, ...inputs], key, live);
+    for (const { key, live } of split) updateVersionFlags([output, ...inputs], key, live);
     return more;
   }
 
-  #stageNewest(cell: LeafReader, at: number, live: boolean): number {
+  #stageNewest(cell: IndexLeafReader, at: number, live: boolean): number {
     const size = this.#copy(cell, at);
-    this.#staged[at] = (cell.flags & ~cellFlag.olderLive) | cellFlag.newest | (live ? cellFlag.olderLive : 0);
+    this.#staged[at] = (cell.flags & ~indexCellFlag.olderLive) | indexCellFlag.newest | (live ? indexCellFlag.olderLive : 0);
     return size;
   }
 
   /** Like a cell that was superseded: only the newest version keeps its version count. */
-  #stageOlder(cell: LeafReader, at: number): number {
+  #stageOlder(cell: IndexLeafReader, at: number): number {
     const size = this.#copy(cell, at);
     const { flags, payloadBytes } = cell;
-    const plain = flags & ~(cellFlag.newest | cellFlag.olderLive);
-    const isLong = (flags & cellFlag.counted) !== 0 && payloadBytes > shortPayload(flags);
-    this.#staged[at] = isLong ? plain & ~cellFlag.counted : plain;
+    const plain = flags & ~(indexCellFlag.newest | indexCellFlag.olderLive);
+    const isLong = (flags & indexCellFlag.counted) !== 0 && payloadBytes > basePayloadBytes(flags);
+    this.#staged[at] = isLong ? plain & ~indexCellFlag.counted : plain;
     if (!isLong) return size;
-    this.#staged.writeUInt16LE(payloadBytes - countBytes, at + payloadBytesAt);
-    return size - countBytes;
+    this.#staged.writeUInt16LE(payloadBytes - versionFieldBytes, at + payloadLengthOffset);
+    return size - versionFieldBytes;
   }
 
-  #copy(cell: LeafReader, at: number): number {
+  #copy(cell: IndexLeafReader, at: number): number {
     const size = cell.payload + cell.payloadBytes - cell.cell;
     const from = cell.view;
     const to = this.#stagedView;
@@ -128,12 +128,12 @@ export class RunMerge {
 }
 
 /** Whether the key exists in runs that are older than the one with this cell. */
-function isLive(cell: LeafReader): boolean {
-  return (cell.flags & cellFlag.olderLive) !== 0;
+function isLive(cell: IndexLeafReader): boolean {
+  return (cell.flags & indexCellFlag.olderLive) !== 0;
 }
 
-function hashOf(cell: LeafReader): number {
-  if (cell.flags & cellFlag.longKey) return hashKey(cell.key());
-  const from = cell.cell + leafCellHeader;
-  return hashKey(cell.bytes, from, from + cell.view.getUint16(cell.cell + inlineAt, true));
+function hashCellKey(cell: IndexLeafReader): number {
+  if (cell.flags & indexCellFlag.longKey) return murmurHashKey(cell.key());
+  const from = cell.cell + leafCellHeaderBytes;
+  return murmurHashKey(cell.bytes, from, from + cell.view.getUint16(cell.cell + inlineKeyLengthOffset, true));
 }

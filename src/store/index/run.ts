@@ -6,14 +6,14 @@
  * exist without this run and the younger ones. So the counts of all trees add up to the number of
  * live keys: the key `a`, live in three runs, counts 1 in the oldest one and 0 in the others.
  */
-import { cellFlag, revisionMax, subMax } from './page-format.ts';
-import { type FilterState, hashKey, type KeyFilter } from './key-filter.ts';
-import { type Tree, weight } from './tree.ts';
+import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import { type BloomFilterState, murmurHashKey, type KeyBloomFilter } from './key-filter.ts';
+import { type IndexBTree, liveKeyDelta } from './tree.ts';
 
-export interface Run {
-  readonly tree: Tree;
+export interface IndexRun {
+  readonly tree: IndexBTree;
   /** Undefined in the tree that was the only one, until it is merged. */
-  readonly filter: KeyFilter | undefined;
+  readonly filter: KeyBloomFilter | undefined;
   /** Size of its cells, which is not exact. */
   bytes: number;
   /** Number of the following runs whose cells are being moved to this one; 0 = none. */
@@ -21,31 +21,31 @@ export interface Run {
 }
 
 /** A run in a checkpoint. */
-export interface RunState {
+export interface IndexRunState {
   readonly root: number;
-  readonly filter: FilterState | undefined;
+  readonly filter: BloomFilterState | undefined;
   readonly bytes: number;
   readonly inputs: number;
 }
 
 /** Whether a run has versions of a key; its tree is then at the newest one. */
-export function hasKey({ tree, filter }: Run, key: Uint8Array, hash: number): boolean {
-  return filter?.has(key, hash) !== false && tree.seek(key, revisionMax, subMax) && tree.compareKey(key) === 0;
+export function seekKeyInRun({ tree, filter }: IndexRun, key: Uint8Array, hash: number): boolean {
+  return filter?.has(key, hash) !== false && tree.seek(key, mainRevisionSentinel, subRevisionSentinel) && tree.compareKey(key) === 0;
 }
 
 /**
  * Sets the flags of a key anew after versions were removed or moved. `live`: whether the key exists
  * in still older runs.
  */
-export function linkVersions(runs: readonly Run[], key: Uint8Array, live: boolean): void {
-  const hash = hashKey(key);
+export function updateVersionFlags(runs: readonly IndexRun[], key: Uint8Array, live: boolean): void {
+  const hash = murmurHashKey(key);
   let isLive = live;
   for (const run of runs.toReversed()) {
-    if (!hasKey(run, key, hash)) continue;
+    if (!seekKeyInRun(run, key, hash)) continue;
     const { tree } = run;
     const { flags } = tree;
-    const now = (flags & ~cellFlag.olderLive) | cellFlag.newest | (isLive ? cellFlag.olderLive : 0);
-    if (now !== flags) tree.setFlags(now, weight(now) - weight(flags));
-    isLive = (now & cellFlag.tombstone) === 0;
+    const now = (flags & ~indexCellFlag.olderLive) | indexCellFlag.newest | (isLive ? indexCellFlag.olderLive : 0);
+    if (now !== flags) tree.setFlags(now, liveKeyDelta(now) - liveKeyDelta(flags));
+    isLive = (now & indexCellFlag.tombstone) === 0;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A B+tree in a `PageStore`: ordered cells of (key, revision) with a small payload. Every branch
+ * A B+tree in a `IndexPageStore`: ordered cells of (key, revision) with a small payload. Every branch
  * cell contains the number of live keys below it. `page-format.ts` describes cells and pages. Used
  * by one thread without locks; every public call is one operation of the page store. The inherited
  * position is valid until the next one.
@@ -14,61 +14,61 @@
  */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
-import { Cell } from './cell.ts';
+import { LeafCellView } from './cell.ts';
 import {
-  branchCellHeader,
-  cellFlag,
-  cellsAt,
-  childAt,
-  countAt,
-  holesAt,
-  inlineAt,
-  inlineKeyMax,
-  inlinePayloadMax,
-  leafCellHeader,
-  liveAt,
-  mainHighAt,
-  mainLowAt,
-  nextAt,
-  overflowData,
-  pageBytes,
-  pageHeader,
-  pageLayout,
-  pageType,
-  payloadBytesAt,
-  prefixAt,
-  revisionMax,
-  sharedAt,
-  sharedKeyInline,
+  branchCellHeaderBytes,
+  indexCellFlag,
+  cellAreaOffset,
+  childPageOffset,
+  cellCountOffset,
+  deadBytesOffset,
+  inlineKeyLengthOffset,
+  inlineKeyBytesMax,
+  inlinePayloadBytesMax,
+  leafCellHeaderBytes,
+  liveCountOffset,
+  mainRevHighOffset,
+  mainRevLowOffset,
+  overflowNextOffset,
+  overflowDataBytes,
+  indexPageBytes,
+  indexPageHeaderBytes,
+  indexPageLayout,
+  indexPageType,
+  payloadLengthOffset,
+  prefixLengthOffset,
+  mainRevisionSentinel,
+  overflowRefCountOffset,
+  sharedKeyInlineBytes,
   sharedPrefixMax,
-  slotBytes,
-  subAt,
-  subMax,
-  typeAt,
-  usedAt,
+  cellSlotBytes,
+  subRevOffset,
+  subRevisionSentinel,
+  pageTypeOffset,
+  overflowUsedOffset,
 } from './page-format.ts';
-import { frameBase, frameChunk, type PageStore } from './page-store.ts';
-import type { ShowValue } from '../backend.ts';
+import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
+import type { BucketValueVisitor } from '../backend.ts';
 
 /** With at least two cells per page, 2^48 cells need no more levels. */
 const depthMax = 48;
 /**
  * A page with fewer used bytes is merged with a neighbour if both together have at most
- * `mergedMax`.
+ * `mergedBytesMax`.
  */
-const sparse = 1024;
-const mergedMax = 3072;
+const sparsePageBytes = 1024;
+const mergedBytesMax = 3072;
 /** Shorter keys are compared byte by byte, which is faster than a native call. */
 const shortCompare = 48;
 
-interface CellPlace {
+interface CellPosition {
   readonly key: Uint8Array;
   readonly main: number;
   readonly sub: number;
 }
 
-export class Tree extends Cell {
-  readonly #store: PageStore;
+export class IndexBTree extends LeafCellView {
+  readonly #store: IndexPageStore;
   #root: number;
   /** Incremented by each insertion and removal, which make earlier positions invalid. */
   mutations = 0;
@@ -82,7 +82,7 @@ export class Tree extends Cell {
   #count = 0;
   #base = 0;
   /** Value of `mutations` at the last descent. */
-  #placeMutations = -1;
+  #positionMutations = -1;
   /**
    * True if the last descent searched for a key's newest version. Otherwise a newer version must
    * not be inserted before the first cell of a page, since it may belong behind the last cell of
@@ -98,13 +98,13 @@ export class Tree extends Cell {
   #comparedOrder = 0;
 
   readonly #scratch = Buffer.allocUnsafeSlow(2048);
-  readonly #page = Buffer.allocUnsafeSlow(pageBytes);
+  readonly #page = Buffer.allocUnsafeSlow(indexPageBytes);
 
-  constructor(store: PageStore, root: number) {
+  constructor(store: IndexPageStore, root: number) {
     super();
     this.#store = store;
     store.beginOp();
-    this.#root = root === 0 ? store.allocate(pageType.leaf) : root;
+    this.#root = root === 0 ? store.allocate(indexPageType.leaf) : root;
   }
 
   get root(): number {
@@ -128,13 +128,13 @@ export class Tree extends Cell {
     let id = this.#root;
     for (this.#depth = 0; ; this.#depth++) {
       const f = store.fetch(id);
-      const v = store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      if ((store.chunks[frameChunk(f)] as Buffer)[base + typeAt] === pageType.leaf) break;
-      const last = v.getUint16(base + countAt, true) - 1;
+      const v = store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      if ((store.chunks[cacheFrameChunk(f)] as Buffer)[base + pageTypeOffset] === indexPageType.leaf) break;
+      const last = v.getUint16(base + cellCountOffset, true) - 1;
       this.#pathPage[this.#depth] = id;
       this.#pathIndex[this.#depth] = last;
-      id = v.getUint32(cellAt(v, base, last) + childAt, true);
+      id = v.getUint32(cellAt(v, base, last) + childPageOffset, true);
     }
     this.#enterLeaf(id);
     this.index = this.#count;
@@ -143,7 +143,7 @@ export class Tree extends Cell {
   /** Goes to the next cell. Only valid if nothing has changed since the position was found. */
   step(): boolean {
     if (++this.index < this.#count) {
-      this.#aim();
+      this.#pointAtCell();
       return true;
     }
     this.#store.beginOp();
@@ -156,7 +156,7 @@ export class Tree extends Cell {
     this.#fromNewest = false;
     if (this.index > 0) {
       this.index--;
-      this.#aim();
+      this.#pointAtCell();
       return true;
     }
     return this.#previousLeaf();
@@ -167,11 +167,11 @@ export class Tree extends Cell {
    * evicted.
    */
   resume(leaf: number, index: number): void {
-    this.#placeMutations = -1;
+    this.#positionMutations = -1;
     this.#store.beginOp();
     this.#enterLeaf(leaf);
     this.index = index;
-    this.#aim();
+    this.#pointAtCell();
   }
 
   /** Saves the path of the last seek, so that several cursors can share the tree. */
@@ -196,7 +196,7 @@ export class Tree extends Cell {
    * nothing has changed since. @returns false when there is none
    */
   seekLeafAfter(path: Int32Array, depth: number): boolean {
-    this.#placeMutations = -1;
+    this.#positionMutations = -1;
     this.restorePath(path, depth);
     this.#store.beginOp();
     for (let i = 0; i < depth; i++) this.#store.fetch(this.#pathPage[i] as number);
@@ -206,14 +206,14 @@ export class Tree extends Cell {
   /** Copies the key of the cell into `into`, which must be long enough. */
   copyKey(into: Buffer): void {
     const c = this.cell;
-    const inline = this.view.getUint16(c + inlineAt, true);
-    if (this.flags & cellFlag.longKey) {
-      const at = c + leafCellHeader + inline;
+    const inline = this.view.getUint16(c + inlineKeyLengthOffset, true);
+    if (this.flags & indexCellFlag.longKey) {
+      const at = c + leafCellHeaderBytes + inline;
       this.#readOverflow(this.view.getUint32(at + 4, true), this.view.getUint32(at, true)).copy(into);
     } else if (inline <= shortCompare) {
       const b = this.bytes;
-      for (let i = 0; i < inline; i++) into[i] = b[c + leafCellHeader + i] as number;
-    } else this.bytes.copy(into, 0, c + leafCellHeader, c + leafCellHeader + inline);
+      for (let i = 0; i < inline; i++) into[i] = b[c + leafCellHeaderBytes + i] as number;
+    } else this.bytes.copy(into, 0, c + leafCellHeaderBytes, c + leafCellHeaderBytes + inline);
   }
   /** Returns a copy of the cell's key. */
   key(): Buffer {
@@ -224,16 +224,16 @@ export class Tree extends Cell {
   /** Returns a copy of the payload, short or long. */
   value(): Buffer {
     const at = this.payload;
-    if (this.flags & cellFlag.longPayload) return this.#readOverflow(this.view.getUint32(at + 4, true), this.view.getUint32(at, true));
+    if (this.flags & indexCellFlag.longPayload) return this.#readOverflow(this.view.getUint32(at + 4, true), this.view.getUint32(at, true));
     const out = Buffer.allocUnsafe(this.payloadBytes);
     if (out.length <= shortCompare) for (let i = 0; i < out.length; i++) out[i] = this.bytes[at + i] as number;
     else this.bytes.copy(out, 0, at, at + out.length);
     return out;
   }
   /** Passes the payload to `show`, without a copy unless it is in overflow pages. */
-  lendValue(show: ShowValue): void {
+  visitValue(show: BucketValueVisitor): void {
     const at = this.payload;
-    if ((this.flags & cellFlag.longPayload) === 0) {
+    if ((this.flags & indexCellFlag.longPayload) === 0) {
       show(this.bytes, at, at + this.payloadBytes);
       return;
     }
@@ -242,26 +242,26 @@ export class Tree extends Cell {
   }
   /** Compares the cell's key with another one: negative, 0 or positive. */
   compareKey(key: Uint8Array): number {
-    return this.#compareKey(this.bytes, this.view, this.cell, leafCellHeader, key);
+    return this.#compareKey(this.bytes, this.view, this.cell, leafCellHeaderBytes, key);
   }
 
   /** Copies the current leaf. */
   copyLeaf(into: Buffer): void {
-    this.bytes.copy(into, 0, this.#base, this.#base + pageBytes);
+    this.bytes.copy(into, 0, this.#base, this.#base + indexPageBytes);
   }
   /** Returns a copy of the key of a cell in a copied leaf. */
-  keyOf({ bytes, view, cell }: Cell): Buffer {
-    return this.#cellKey(bytes, view, cell, leafCellHeader);
+  keyOf({ bytes, view, cell }: LeafCellView): Buffer {
+    return this.#cellKey(bytes, view, cell, leafCellHeaderBytes);
   }
   /** Compares the key of a cell in a copied leaf with another one. */
-  compareKeyOf({ bytes, view, cell }: Cell, key: Uint8Array): number {
-    return this.#compareKey(bytes, view, cell, leafCellHeader, key);
+  compareKeyOf({ bytes, view, cell }: LeafCellView, key: Uint8Array): number {
+    return this.#compareKey(bytes, view, cell, leafCellHeaderBytes, key);
   }
 
   /** Whether all keys of the current leaf are less than `key`. */
   leafIsBefore(key: Uint8Array): boolean {
     const last = cellAt(this.view, this.#base, this.#count - 1);
-    return this.#compareKey(this.bytes, this.view, last, leafCellHeader, key) < 0;
+    return this.#compareKey(this.bytes, this.view, last, leafCellHeaderBytes, key) < 0;
   }
 
   /**
@@ -280,8 +280,8 @@ export class Tree extends Cell {
   shortenPayload(bytes: number): void {
     const v = this.view;
     const c = this.cell;
-    v.setUint16(c + payloadBytesAt, v.getUint16(c + payloadBytesAt, true) - bytes, true);
-    v.setUint16(this.#base + holesAt, v.getUint16(this.#base + holesAt, true) + bytes, true);
+    v.setUint16(c + payloadLengthOffset, v.getUint16(c + payloadLengthOffset, true) - bytes, true);
+    v.setUint16(this.#base + deadBytesOffset, v.getUint16(this.#base + deadBytesOffset, true) + bytes, true);
   }
 
   /**
@@ -289,14 +289,14 @@ export class Tree extends Cell {
    * newest version. A put first looks up its key, so this saves a second descent. @returns false if
    * the current position is a different one
    */
-  stayForNewer(key: Uint8Array, main: number, sub: number): boolean {
-    if (this.#placeMutations !== this.mutations || this.index >= this.#count || (this.index === 0 && !this.#fromNewest)) return false;
+  reuseSeekForInsert(key: Uint8Array, main: number, sub: number): boolean {
+    if (this.#positionMutations !== this.mutations || this.index >= this.#count || (this.index === 0 && !this.#fromNewest)) return false;
     const store = this.#store;
     store.beginOp();
     for (let i = 0; i < this.#depth; i++) store.fetch(this.#pathPage[i] as number);
     this.#enterLeaf(this.leaf);
-    this.#aim();
-    if ((this.flags & cellFlag.newest) === 0 || this.compareKey(key) !== 0) return false;
+    this.#pointAtCell();
+    if ((this.flags & indexCellFlag.newest) === 0 || this.compareKey(key) !== 0) return false;
     return this.main < main || (this.main === main && this.sub < sub);
   }
 
@@ -316,11 +316,11 @@ export class Tree extends Cell {
    */
   insertHere(key: Uint8Array, main: number, sub: number, flags: number, payload: Uint8Array, payloadLength: number, delta: number): void {
     this.mutations++;
-    const chain = key.length > inlineKeyMax ? this.#neighboursChain(key) : 0;
+    const chain = key.length > inlineKeyBytesMax ? this.#neighboursChain(key) : 0;
     const size = this.#leafCell(key, main, sub, flags, payload, payloadLength, chain);
     this.#touchLeaf();
     if (delta !== 0) this.#addCount(delta);
-    if (!this.#place(this.bytes, this.view, this.#base, this.index, this.#scratch, size)) this.#splitLeaf(size, key);
+    if (!this.#tryInsertCell(this.bytes, this.view, this.#base, this.index, this.#scratch, size)) this.#splitLeaf(size, key);
   }
 
   /** Inserts a cell after all others; its key must be the greatest. Pages are filled completely. */
@@ -332,12 +332,12 @@ export class Tree extends Cell {
       const behind = d < 0 || (d === 0 && compareRevision(this.view, this.cell, main, sub) < 0);
       invariant(behind, 'what is entered last comes after all others', { main, sub });
     }
-    this.insertHere(key, main, sub, flags, payload, payloadLength, weight(flags));
+    this.insertHere(key, main, sub, flags, payload, payloadLength, liveKeyDelta(flags));
   }
 
   insert(key: Uint8Array, main: number, sub: number, flags: number, payload: Uint8Array): void {
     this.seekInsert(key, main, sub);
-    this.insertHere(key, main, sub, flags, payload, payload.length, weight(flags));
+    this.insertHere(key, main, sub, flags, payload, payload.length, liveKeyDelta(flags));
   }
 
   /** Removes the current cell. The position is invalid afterwards. */
@@ -347,13 +347,13 @@ export class Tree extends Cell {
     const flags = this.flags;
     const c = this.cell;
     const size = leafSize(this.bytes, this.view, c);
-    if (flags & cellFlag.longKey) {
-      const at = c + leafCellHeader + this.view.getUint16(c + inlineAt, true);
+    if (flags & indexCellFlag.longKey) {
+      const at = c + leafCellHeaderBytes + this.view.getUint16(c + inlineKeyLengthOffset, true);
       this.#freeOverflow(this.view.getUint32(at + 4, true));
     }
-    if (flags & cellFlag.longPayload) this.#freeOverflow(this.view.getUint32(this.payload + 4, true));
+    if (flags & indexCellFlag.longPayload) this.#freeOverflow(this.view.getUint32(this.payload + 4, true));
     removeCell(this.bytes, this.view, this.#base, this.index, size);
-    if (weight(flags) !== 0) this.#addCount(-weight(flags));
+    if (liveKeyDelta(flags) !== 0) this.#addCount(-liveKeyDelta(flags));
     this.#shrink();
   }
 
@@ -382,7 +382,7 @@ export class Tree extends Cell {
       const size = sizes[i++] as number;
       moveBytes(cells, at, this.#scratch, 0, size);
       at += size;
-      const live = weight(this.#scratch[0] as number);
+      const live = liveKeyDelta(this.#scratch[0] as number);
       if (live !== 0) this.#addCount(live);
       this.#splitLeaf(size, emptyBytes);
       this.seekLast();
@@ -399,14 +399,14 @@ export class Tree extends Cell {
   #fillLeaf(cells: Buffer, at: number, sizes: ArrayLike<number>, from: number, to: number): number {
     this.#touchLeaf();
     const [b, v, base] = [this.bytes, this.view, this.#base];
-    if (v.getUint16(base + holesAt, true) > 0) this.#squeeze(b, v, base);
-    const upper = v.getUint16(base + cellsAt, true);
-    let slots = pageHeader + slotBytes * this.#count;
+    if (v.getUint16(base + deadBytesOffset, true) > 0) this.#compactPage(b, v, base);
+    const upper = v.getUint16(base + cellAreaOffset, true);
+    let slots = indexPageHeaderBytes + cellSlotBytes * this.#count;
     let i = from;
     let bytes = 0;
-    for (; i < to; i++, slots += slotBytes) {
+    for (; i < to; i++, slots += cellSlotBytes) {
       const size = sizes[i] as number;
-      if (slots + slotBytes + bytes + size > upper) break;
+      if (slots + cellSlotBytes + bytes + size > upper) break;
       bytes += size;
     }
     if (i === from) return 0;
@@ -415,11 +415,11 @@ export class Tree extends Cell {
     /** Live keys in the new cells. */
     let live = 0;
     for (let k = from, cell = lower; k < i; cell += sizes[k++] as number) {
-      live += weight(b[base + cell] as number);
-      v.setUint16(base + pageHeader + slotBytes * this.#count++, cell, true);
+      live += liveKeyDelta(b[base + cell] as number);
+      v.setUint16(base + indexPageHeaderBytes + cellSlotBytes * this.#count++, cell, true);
     }
-    v.setUint16(base + countAt, this.#count, true);
-    v.setUint16(base + cellsAt, lower, true);
+    v.setUint16(base + cellCountOffset, this.#count, true);
+    v.setUint16(base + cellAreaOffset, lower, true);
     setHeads(b, v, base);
     if (live !== 0) this.#addCount(live);
     this.index = this.#count;
@@ -430,7 +430,7 @@ export class Tree extends Cell {
   removeFirst(cells: number): void {
     for (let left = cells; left > 0;) {
       this.mutations++;
-      this.#descend(emptyBytes, revisionMax, subMax);
+      this.#descend(emptyBytes, mainRevisionSentinel, subRevisionSentinel);
       this.#touchLeaf();
       const v = this.view;
       const base = this.#base;
@@ -440,7 +440,7 @@ export class Tree extends Cell {
       let size = 0;
       for (let i = 0; i < n; i++) {
         const c = cellAt(v, base, i);
-        live += weight(this.bytes[c] as number);
+        live += liveKeyDelta(this.bytes[c] as number);
         size += leafSize(this.bytes, v, c);
       }
       removeCells(this.bytes, v, base, 0, n, size);
@@ -465,7 +465,7 @@ export class Tree extends Cell {
     this.#store.beginOp();
     const f = this.#store.fetch(this.#root);
     // A branch has children, and only the root can be an empty leaf.
-    return (this.#store.views[frameChunk(f)] as DataView).getUint16(frameBase(f) + countAt, true) === 0;
+    return (this.#store.views[cacheFrameChunk(f)] as DataView).getUint16(cacheFrameOffset(f) + cellCountOffset, true) === 0;
   }
 
   /** Frees the last page of an empty tree, which must not be used any more. */
@@ -476,19 +476,19 @@ export class Tree extends Cell {
 
   /** Number of live keys before `key`, modulo 2^32. O(log n). */
   rank(key: Uint8Array): number {
-    this.#descend(key, revisionMax, subMax);
+    this.#descend(key, mainRevisionSentinel, subRevisionSentinel);
     let sum = 0;
     for (let level = 0; level < this.#depth; level++) {
       const f = this.#store.fetch(this.#pathPage[level] as number);
-      const v = this.#store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      for (let i = this.#pathIndex[level] as number; i-- > 0;) sum += v.getUint32(cellAt(v, base, i) + liveAt, true);
+      const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      for (let i = this.#pathIndex[level] as number; i-- > 0;) sum += v.getUint32(cellAt(v, base, i) + liveCountOffset, true);
     }
     const f = this.#store.fetch(this.leaf);
-    const b = this.#store.chunks[frameChunk(f)] as Buffer;
-    const v = this.#store.views[frameChunk(f)] as DataView;
-    const base = frameBase(f);
-    for (let i = 0; i < this.index; i++) sum += weight(b[cellAt(v, base, i)] as number);
+    const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+    const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+    const base = cacheFrameOffset(f);
+    for (let i = 0; i < this.index; i++) sum += liveKeyDelta(b[cellAt(v, base, i)] as number);
     return sum;
   }
 
@@ -508,28 +508,28 @@ export class Tree extends Cell {
    */
   verify(each?: () => void, owners?: Map<number, number>): number {
     let pages = 0;
-    let before: CellPlace | undefined;
+    let before: CellPosition | undefined;
     /** The next cell must not be lower than this. */
-    let bound: CellPlace | undefined;
+    let bound: CellPosition | undefined;
     const chains = owners ?? new Map<number, number>();
     const walk = (id: number): number => {
       this.#store.beginOp();
       const f = this.#store.fetch(id);
-      const b = this.#store.chunks[frameChunk(f)] as Buffer;
-      const v = this.#store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
+      const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+      const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
       pages++;
-      const n = v.getUint16(base + countAt, true);
+      const n = v.getUint16(base + cellCountOffset, true);
       let used = 0;
-      const leaf = b[base + typeAt] === pageType.leaf;
-      const header = leaf ? leafCellHeader : branchCellHeader;
-      const prefix = v.getUint32(base + prefixAt, true);
-      const children: { child: number; count: number; from: CellPlace }[] = [];
+      const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
+      const header = leaf ? leafCellHeaderBytes : branchCellHeaderBytes;
+      const prefix = v.getUint32(base + prefixLengthOffset, true);
+      const children: { child: number; count: number; from: CellPosition }[] = [];
       for (let i = 0; i < n; i++) {
         const c = cellAt(v, base, i);
         used += leaf ? leafSize(b, v, c) : branchSize(b, v, c);
-        const inline = v.getUint16(c + inlineAt, true);
-        if ((b[c] as number) & cellFlag.longKey) {
+        const inline = v.getUint16(c + inlineKeyLengthOffset, true);
+        if ((b[c] as number) & indexCellFlag.longKey) {
           const chain = v.getUint32(c + header + inline + 4, true);
           chains.set(chain, (chains.get(chain) ?? 0) + 1);
         }
@@ -542,31 +542,31 @@ export class Tree extends Cell {
             { id, i },
           );
           invariant(
-            v.getUint32(base + pageHeader + slotBytes * i + 2, true) === headAt(b, c + header, prefix, inline),
+            v.getUint32(base + indexPageHeaderBytes + cellSlotBytes * i + 2, true) === headAt(b, c + header, prefix, inline),
             'slots have the heads of their keys',
             { id, i },
           );
         }
         if (!leaf) {
-          const main = v.getUint16(c + mainHighAt, true) * 4294967296 + v.getUint32(c + mainLowAt, true);
-          const from = { key: this.#cellKey(b, v, c, header), main, sub: v.getUint32(c + subAt, true) };
-          children.push({ child: v.getUint32(c + childAt, true), count: v.getUint32(c + liveAt, true), from });
+          const main = v.getUint16(c + mainRevHighOffset, true) * 4294967296 + v.getUint32(c + mainRevLowOffset, true);
+          const from = { key: this.#cellKey(b, v, c, header), main, sub: v.getUint32(c + subRevOffset, true) };
+          children.push({ child: v.getUint32(c + childPageOffset, true), count: v.getUint32(c + liveCountOffset, true), from });
         }
       }
       invariant(
-        used + v.getUint16(base + holesAt, true) === pageBytes - v.getUint16(base + cellsAt, true),
+        used + v.getUint16(base + deadBytesOffset, true) === indexPageBytes - v.getUint16(base + cellAreaOffset, true),
         'cells and holes fill the cell area',
         {
           id,
         },
       );
-      invariant(pageHeader + slotBytes * n <= v.getUint16(base + cellsAt, true), 'slots and cells do not meet', { id });
+      invariant(indexPageHeaderBytes + cellSlotBytes * n <= v.getUint16(base + cellAreaOffset, true), 'slots and cells do not meet', { id });
       if (!leaf) {
         invariant(n > 0, 'a branch has children', { id });
         let sum = 0;
         for (const [i, { child, count, from }] of children.entries()) {
           if (i > 0) {
-            invariant(before === undefined || comparePlaces(before, from) < 0, 'cells come before where the next page begins', { id, i });
+            invariant(before === undefined || compareCellPositions(before, from) < 0, 'cells come before where the next page begins', { id, i });
             bound = from;
           }
           const real = walk(child);
@@ -579,11 +579,11 @@ export class Tree extends Cell {
       for (let i = 0; i < n; i++) {
         this.resume(id, i);
         const now = { key: this.key(), main: this.main, sub: this.sub };
-        if (before !== undefined) invariant(comparePlaces(before, now) < 0, 'cells are in order', { id, i });
-        if (bound !== undefined) invariant(comparePlaces(bound, now) <= 0, 'cells do not come before where their page begins', { id, i });
+        if (before !== undefined) invariant(compareCellPositions(before, now) < 0, 'cells are in order', { id, i });
+        if (bound !== undefined) invariant(compareCellPositions(bound, now) <= 0, 'cells do not come before where their page begins', { id, i });
         bound = undefined;
         before = now;
-        sum += weight(this.flags);
+        sum += liveKeyDelta(this.flags);
         each?.();
       }
       return sum >>> 0;
@@ -598,7 +598,7 @@ export class Tree extends Cell {
     for (const [chain, cells] of owners) {
       this.#store.beginOp();
       const f = this.#store.fetch(chain);
-      const counted = (this.#store.views[frameChunk(f)] as DataView).getUint32(frameBase(f) + sharedAt, true) + 1;
+      const counted = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint32(cacheFrameOffset(f) + overflowRefCountOffset, true) + 1;
       invariant(counted === cells, 'the cells that share a long key are counted', { chain, counted, cells });
     }
   }
@@ -620,22 +620,22 @@ export class Tree extends Cell {
     let sameHi = 0;
     for (;;) {
       const f = store.fetch(id);
-      const b = store.chunks[frameChunk(f)] as Buffer;
-      const v = store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      const count = v.getUint16(base + countAt, true);
-      const leaf = b[base + typeAt] === pageType.leaf;
-      const header = leaf ? leafCellHeader : branchCellHeader;
+      const b = store.chunks[cacheFrameChunk(f)] as Buffer;
+      const v = store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      const count = v.getUint16(base + cellCountOffset, true);
+      const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
+      const header = leaf ? leafCellHeaderBytes : branchCellHeaderBytes;
       // In a leaf, find the first cell that is not lower than the target; in a branch, the first
       // cell that is greater, since the child before it contains the target. The first child has no
       // lower bound.
       let lo = leaf ? 0 : 1;
       let hi = count;
       if (lo < hi) {
-        const prefix = v.getUint32(base + prefixAt, true);
+        const prefix = v.getUint32(base + prefixLengthOffset, true);
         let i = same;
         if (i < prefix) {
-          const k = base + v.getUint16(base + pageHeader + slotBytes * lo, true) + header;
+          const k = base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * lo, true) + header;
           const m = prefix < n ? prefix : n;
           while (i < m && b[k + i] === key[i]) i++;
           // The target differs from the page's common prefix, so it is before or after all of the
@@ -646,10 +646,10 @@ export class Tree extends Cell {
           }
         }
         // Only the inline part of a long key counts, on both sides.
-        const head = headOf(key, prefix, n < inlineKeyMax ? n : inlineKeyMax);
+        const head = keyHead(key, prefix, n < inlineKeyBytesMax ? n : inlineKeyBytesMax);
         while (lo < hi) {
           const mid = (lo + hi) >>> 1;
-          const slot = base + pageHeader + slotBytes * mid;
+          const slot = base + indexPageHeaderBytes + cellSlotBytes * mid;
           const cellHead = v.getUint32(slot + 2, true);
           let d: number;
           if (cellHead !== head) d = cellHead < head ? -1 : 1;
@@ -668,8 +668,8 @@ export class Tree extends Cell {
         }
       }
       if (leaf) {
-        this.#placeMutations = this.mutations;
-        this.#fromNewest = main === revisionMax;
+        this.#positionMutations = this.mutations;
+        this.#fromNewest = main === mainRevisionSentinel;
         this.leaf = id;
         this.index = lo;
         this.#count = count;
@@ -677,27 +677,27 @@ export class Tree extends Cell {
         this.view = v;
         this.#base = base;
         this.#depth = depth;
-        if (lo < count) this.cell = base + v.getUint16(base + pageHeader + slotBytes * lo, true);
+        if (lo < count) this.cell = base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * lo, true);
         return;
       }
       invariant(depth < depthMax, 'the tree is not that deep');
       this.#pathPage[depth] = id;
       this.#pathIndex[depth] = lo - 1;
       depth++;
-      id = v.getUint32(base + v.getUint16(base + pageHeader + slotBytes * (lo - 1), true) + childAt, true);
+      id = v.getUint32(base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * (lo - 1), true) + childPageOffset, true);
     }
   }
 
   /** Compares in cell order; key and cell are known to share the first `from` bytes. */
   #compareFrom(b: Buffer, v: DataView, c: number, header: number, from: number, key: Uint8Array, main: number, sub: number): number {
     const n = key.length;
-    const inline = v.getUint16(c + inlineAt, true);
+    const inline = v.getUint16(c + inlineKeyLengthOffset, true);
     const k = c + header;
     const m = inline < n ? inline : n;
     let i = from;
     while (i < m && b[k + i] === key[i]) i++;
     if (i < m) return (b[k + i] as number) - (key[i] as number);
-    if ((b[c] as number) & cellFlag.longKey) {
+    if ((b[c] as number) & indexCellFlag.longKey) {
       const d = this.#compareLong(b, v, c, header, key);
       if (d !== 0) return d;
     } else if (inline !== n) return inline - n;
@@ -709,7 +709,7 @@ export class Tree extends Cell {
    * short keys stays small and fast.
    */
   #compareLong(b: Buffer, v: DataView, c: number, header: number, key: Uint8Array): number {
-    const chain = chainOf(b, v, c, header);
+    const chain = keyOverflowPage(b, v, c, header);
     if (chain !== this.#comparedChain) {
       this.#comparedOrder = this.#compareKey(b, v, c, header, key);
       this.#comparedChain = chain;
@@ -720,7 +720,7 @@ export class Tree extends Cell {
   /** Number of leading bytes that a cell's key and another one share; at least `from`. */
   #sharedFrom(b: Buffer, v: DataView, base: number, index: number, header: number, key: Uint8Array, from: number): number {
     const c = cellAt(v, base, index);
-    const inline = v.getUint16(c + inlineAt, true);
+    const inline = v.getUint16(c + inlineKeyLengthOffset, true);
     const m = inline < key.length ? inline : key.length;
     let i = from;
     for (const k = c + header; i < m && b[k + i] === key[i];) i++;
@@ -728,26 +728,26 @@ export class Tree extends Cell {
   }
 
   #compareKey(b: Buffer, v: DataView, c: number, header: number, key: Uint8Array): number {
-    const inline = v.getUint16(c + inlineAt, true);
+    const inline = v.getUint16(c + inlineKeyLengthOffset, true);
     const k = c + header;
     const m = Math.min(inline, key.length);
     const d = m === 0 ? 0 : b.compare(key, 0, m, k, k + m);
     if (d !== 0) return d;
-    if (((b[c] as number) & cellFlag.longKey) === 0) return inline - key.length;
+    if (((b[c] as number) & indexCellFlag.longKey) === 0) return inline - key.length;
     if (key.length <= inline) return 1;
     return this.#compareOverflow(v.getUint32(k + inline + 4, true), v.getUint32(k + inline, true), key);
   }
 
   #enterLeaf(id: number): void {
     const f = this.#store.fetch(id);
-    this.bytes = this.#store.chunks[frameChunk(f)] as Buffer;
-    this.view = this.#store.views[frameChunk(f)] as DataView;
-    this.#base = frameBase(f);
+    this.bytes = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+    this.view = this.#store.views[cacheFrameChunk(f)] as DataView;
+    this.#base = cacheFrameOffset(f);
     this.leaf = id;
-    this.#count = this.view.getUint16(this.#base + countAt, true);
+    this.#count = this.view.getUint16(this.#base + cellCountOffset, true);
   }
 
-  #aim(): void {
+  #pointAtCell(): void {
     this.cell = cellAt(this.view, this.#base, this.index);
   }
 
@@ -757,8 +757,8 @@ export class Tree extends Cell {
     let level = this.#depth - 1;
     for (; level >= 0; level--) {
       const f = store.fetch(this.#pathPage[level] as number);
-      const v = store.views[frameChunk(f)] as DataView;
-      if ((this.#pathIndex[level] as number) + 1 < v.getUint16(frameBase(f) + countAt, true)) break;
+      const v = store.views[cacheFrameChunk(f)] as DataView;
+      if ((this.#pathIndex[level] as number) + 1 < v.getUint16(cacheFrameOffset(f) + cellCountOffset, true)) break;
     }
     if (level < 0) {
       this.index = this.#count;
@@ -774,7 +774,7 @@ export class Tree extends Cell {
     }
     this.index = 0;
     if (this.#count === 0) return this.#nextLeaf();
-    this.#aim();
+    this.#pointAtCell();
     return true;
   }
 
@@ -788,21 +788,21 @@ export class Tree extends Cell {
       if (level + 1 < this.#depth) {
         const f = this.#store.fetch(child);
         this.#pathPage[level + 1] = child;
-        this.#pathIndex[level + 1] = (this.#store.views[frameChunk(f)] as DataView).getUint16(frameBase(f) + countAt, true) - 1;
+        this.#pathIndex[level + 1] = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint16(cacheFrameOffset(f) + cellCountOffset, true) - 1;
       } else this.#enterLeaf(child);
     }
     if (this.#count === 0) return this.#previousLeaf();
     this.index = this.#count - 1;
-    this.#aim();
+    this.#pointAtCell();
     return true;
   }
 
   /** The page at the next level of the path. */
   #child(level: number): number {
     const f = this.#store.fetch(this.#pathPage[level] as number);
-    const v = this.#store.views[frameChunk(f)] as DataView;
-    const base = frameBase(f);
-    return v.getUint32(cellAt(v, base, this.#pathIndex[level] as number) + childAt, true);
+    const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+    const base = cacheFrameOffset(f);
+    return v.getUint32(cellAt(v, base, this.#pathIndex[level] as number) + childPageOffset, true);
   }
 
   #touchLeaf(): void {
@@ -813,23 +813,23 @@ export class Tree extends Cell {
   #addCount(delta: number): void {
     for (let level = this.#depth - 1; level >= 0; level--) {
       const f = this.#store.touch(this.#pathPage[level] as number);
-      const v = this.#store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      const at = cellAt(v, base, this.#pathIndex[level] as number) + liveAt;
+      const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      const at = cellAt(v, base, this.#pathIndex[level] as number) + liveCountOffset;
       v.setUint32(at, v.getUint32(at, true) + delta, true);
     }
   }
 
   #countPage(id: number): number {
     const f = this.#store.fetch(id);
-    const b = this.#store.chunks[frameChunk(f)] as Buffer;
-    const v = this.#store.views[frameChunk(f)] as DataView;
-    const base = frameBase(f);
-    const leaf = b[base + typeAt] === pageType.leaf;
+    const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+    const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+    const base = cacheFrameOffset(f);
+    const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
     let sum = 0;
-    for (let i = v.getUint16(base + countAt, true); i-- > 0;) {
+    for (let i = v.getUint16(base + cellCountOffset, true); i-- > 0;) {
       const c = cellAt(v, base, i);
-      sum += leaf ? weight(b[c] as number) : v.getUint32(c + liveAt, true);
+      sum += leaf ? liveKeyDelta(b[c] as number) : v.getUint32(c + liveCountOffset, true);
     }
     return sum >>> 0;
   }
@@ -842,7 +842,7 @@ export class Tree extends Cell {
     for (const i of [this.index, this.index - 1]) {
       if (i < 0 || i >= this.#count) continue;
       const c = cellAt(this.view, this.#base, i);
-      if (this.#compareKey(this.bytes, this.view, c, leafCellHeader, key) === 0) return chainOf(this.bytes, this.view, c, leafCellHeader);
+      if (this.#compareKey(this.bytes, this.view, c, leafCellHeaderBytes, key) === 0) return keyOverflowPage(this.bytes, this.view, c, leafCellHeaderBytes);
     }
     return 0;
   }
@@ -854,14 +854,14 @@ export class Tree extends Cell {
    */
   #leafCell(key: Uint8Array, main: number, sub: number, flags: number, payload: Uint8Array, payloadLength: number, chain: number): number {
     const s = this.#scratch;
-    const long = key.length > inlineKeyMax;
-    const longPayload = payloadLength > inlinePayloadMax;
+    const long = key.length > inlineKeyBytesMax;
+    const longPayload = payloadLength > inlinePayloadBytesMax;
     const shared = chain !== 0 && this.#shareOverflow(chain);
-    const inline = shared ? sharedKeyInline : long ? inlineKeyMax : key.length;
-    s[0] = flags | (long ? cellFlag.longKey : 0) | (longPayload ? cellFlag.longPayload : 0);
+    const inline = shared ? sharedKeyInlineBytes : long ? inlineKeyBytesMax : key.length;
+    s[0] = flags | (long ? indexCellFlag.longKey : 0) | (longPayload ? indexCellFlag.longPayload : 0);
     writeRevision(s, inline, main, sub);
-    s.writeUInt16LE(longPayload ? 8 : payloadLength, payloadBytesAt);
-    let at = leafCellHeader + copyInto(s, leafCellHeader, key, inline);
+    s.writeUInt16LE(longPayload ? 8 : payloadLength, payloadLengthOffset);
+    let at = leafCellHeaderBytes + copyInto(s, leafCellHeaderBytes, key, inline);
     if (long) {
       s.writeUInt32LE(key.length, at);
       s.writeUInt32LE(shared ? chain : this.#writeOverflow(key), at + 4);
@@ -881,13 +881,13 @@ export class Tree extends Cell {
    */
   #branchCell(key: Uint8Array, main: number, sub: number, child: number, count: number, chain: number): number {
     const s = this.#scratch;
-    const long = key.length > inlineKeyMax;
-    const inline = long ? inlineKeyMax : key.length;
-    s[0] = long ? cellFlag.longKey : 0;
+    const long = key.length > inlineKeyBytesMax;
+    const inline = long ? inlineKeyBytesMax : key.length;
+    s[0] = long ? indexCellFlag.longKey : 0;
     writeRevision(s, inline, main, sub);
-    s.writeUInt32LE(child, childAt);
-    s.writeUInt32LE(count, liveAt);
-    const at = branchCellHeader + copyInto(s, branchCellHeader, key, inline);
+    s.writeUInt32LE(child, childPageOffset);
+    s.writeUInt32LE(count, liveCountOffset);
+    const at = branchCellHeaderBytes + copyInto(s, branchCellHeaderBytes, key, inline);
     if (!long) return at;
     s.writeUInt32LE(key.length, at);
     s.writeUInt32LE(chain !== 0 && this.#shareOverflow(chain) ? chain : this.#writeOverflow(key), at + 4);
@@ -895,33 +895,33 @@ export class Tree extends Cell {
   }
 
   /** Inserts an encoded cell into a page if it fits. */
-  #place(b: Buffer, v: DataView, base: number, index: number, cell: Buffer, size: number): boolean {
-    const n = v.getUint16(base + countAt, true);
-    let upper = v.getUint16(base + cellsAt, true);
-    const lower = pageHeader + slotBytes * n;
-    if (upper - lower < size + slotBytes) {
-      const holes = v.getUint16(base + holesAt, true);
-      if (upper - lower + holes < size + slotBytes) return false;
-      this.#squeeze(b, v, base);
-      upper = v.getUint16(base + cellsAt, true);
+  #tryInsertCell(b: Buffer, v: DataView, base: number, index: number, cell: Buffer, size: number): boolean {
+    const n = v.getUint16(base + cellCountOffset, true);
+    let upper = v.getUint16(base + cellAreaOffset, true);
+    const lower = indexPageHeaderBytes + cellSlotBytes * n;
+    if (upper - lower < size + cellSlotBytes) {
+      const holes = v.getUint16(base + deadBytesOffset, true);
+      if (upper - lower + holes < size + cellSlotBytes) return false;
+      this.#compactPage(b, v, base);
+      upper = v.getUint16(base + cellAreaOffset, true);
     }
     const at = upper - size;
     moveBytes(cell, 0, b, base + at, size);
-    const slot = base + pageHeader + slotBytes * index;
-    if (index < n) b.copyWithin(slot + slotBytes, slot, base + lower);
+    const slot = base + indexPageHeaderBytes + cellSlotBytes * index;
+    if (index < n) b.copyWithin(slot + cellSlotBytes, slot, base + lower);
     v.setUint16(slot, at, true);
-    v.setUint16(base + countAt, n + 1, true);
-    v.setUint16(base + cellsAt, at, true);
-    const leaf = b[base + typeAt] === pageType.leaf;
+    v.setUint16(base + cellCountOffset, n + 1, true);
+    v.setUint16(base + cellAreaOffset, at, true);
+    const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
     const first = leaf ? 0 : 1;
-    const prefix = v.getUint32(base + prefixAt, true);
-    const k = base + at + (leaf ? leafCellHeader : branchCellHeader);
-    const inline = v.getUint16(base + at + inlineAt, true);
+    const prefix = v.getUint32(base + prefixLengthOffset, true);
+    const k = base + at + (leaf ? leafCellHeaderBytes : branchCellHeaderBytes);
+    const inline = v.getUint16(base + at + inlineKeyLengthOffset, true);
     // All existing keys have the page's common prefix; the new one may not.
     let shares = n > first && inline >= prefix && (prefix <= sharedPrefixMax || !isShortened(b, v, base + at));
     if (shares && prefix > 0) {
       const other = index === first ? first + 1 : first;
-      const o = cellAt(v, base, other) + (leaf ? leafCellHeader : branchCellHeader);
+      const o = cellAt(v, base, other) + (leaf ? leafCellHeaderBytes : branchCellHeaderBytes);
       for (let i = prefix; shares && i-- > 0;) shares = b[k + i] === b[o + i];
     }
     if (shares) v.setUint32(slot + 2, headAt(b, k, prefix, inline), true);
@@ -930,22 +930,22 @@ export class Tree extends Cell {
   }
 
   /** Compacts the cells of a page, so that its free space is contiguous. */
-  #squeeze(b: Buffer, v: DataView, base: number): void {
+  #compactPage(b: Buffer, v: DataView, base: number): void {
     const copy = this.#page;
-    b.copy(copy, 0, base, base + pageBytes);
-    const n = v.getUint16(base + countAt, true);
-    const leaf = b[base + typeAt] === pageType.leaf;
-    const old = new DataView(copy.buffer, copy.byteOffset, pageBytes);
-    let upper = pageBytes;
+    b.copy(copy, 0, base, base + indexPageBytes);
+    const n = v.getUint16(base + cellCountOffset, true);
+    const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
+    const old = new DataView(copy.buffer, copy.byteOffset, indexPageBytes);
+    let upper = indexPageBytes;
     for (let i = 0; i < n; i++) {
-      const c = old.getUint16(pageHeader + slotBytes * i, true);
+      const c = old.getUint16(indexPageHeaderBytes + cellSlotBytes * i, true);
       const size = leaf ? leafSize(copy, old, c) : branchSize(copy, old, c);
       upper -= size;
       moveBytes(copy, c, b, base + upper, size);
-      v.setUint16(base + pageHeader + slotBytes * i, upper, true);
+      v.setUint16(base + indexPageHeaderBytes + cellSlotBytes * i, upper, true);
     }
-    v.setUint16(base + cellsAt, upper, true);
-    v.setUint16(base + holesAt, 0, true);
+    v.setUint16(base + cellAreaOffset, upper, true);
+    v.setUint16(base + deadBytesOffset, 0, true);
   }
 
   /** Splits the current leaf and inserts the cell from the scratch buffer. */
@@ -955,39 +955,39 @@ export class Tree extends Cell {
     const left = this.leaf;
     const at = this.index;
     const n = this.#count;
-    const right = store.allocate(pageType.leaf);
-    let split = at === n ? n : this.#halfway(this.bytes, this.view, this.#base, true);
+    const right = store.allocate(indexPageType.leaf);
+    let split = at === n ? n : this.#splitIndex(this.bytes, this.view, this.#base, true);
     if (at < split) {
       // No cell is ever inserted between older versions of a key. If they fill more than half of
       // the page, keep them together in a page that stays full.
       const end = cellAt(this.view, this.#base, n - 1);
-      if (this.#compareKey(this.bytes, this.view, end, leafCellHeader, key) === 0) split = at;
+      if (this.#compareKey(this.bytes, this.view, end, leafCellHeaderBytes, key) === 0) split = at;
     }
     const rf = store.fetch(right);
-    const rb = store.chunks[frameChunk(rf)] as Buffer;
-    const rv = store.views[frameChunk(rf)] as DataView;
-    const rbase = frameBase(rf);
+    const rb = store.chunks[cacheFrameChunk(rf)] as Buffer;
+    const rv = store.views[cacheFrameChunk(rf)] as DataView;
+    const rbase = cacheFrameOffset(rf);
     this.#moveCells(this.bytes, this.view, this.#base, split, rb, rv, rbase, true);
     const goesLeft = at < split || (at === split && split < n);
     const placed = goesLeft
-      ? this.#place(this.bytes, this.view, this.#base, at, cell, size)
-      : this.#place(rb, rv, rbase, at - split, cell, size);
+      ? this.#tryInsertCell(this.bytes, this.view, this.#base, at, cell, size)
+      : this.#tryInsertCell(rb, rv, rbase, at - split, cell, size);
     invariant(placed, 'half a page takes a cell', { size });
     // The separator between the two pages: as much of the right page's first key as distinguishes
     // it from the left page's last key.
     const lb = this.bytes;
     const lv = this.view;
-    const last = cellAt(lv, this.#base, lv.getUint16(this.#base + countAt, true) - 1);
+    const last = cellAt(lv, this.#base, lv.getUint16(this.#base + cellCountOffset, true) - 1);
     const first = cellAt(rv, rbase, 0);
-    const lastKey = this.#cellKey(lb, lv, last, leafCellHeader);
-    const firstKey = this.#cellKey(rb, rv, first, leafCellHeader);
+    const lastKey = this.#cellKey(lb, lv, last, leafCellHeaderBytes);
+    const firstKey = this.#cellKey(rb, rv, first, leafCellHeaderBytes);
     let same = 0;
     while (same < lastKey.length && same < firstKey.length && lastKey[same] === firstKey[same]) same++;
-    const chain = same + 1 >= firstKey.length ? chainOf(rb, rv, first, leafCellHeader) : 0;
+    const chain = same + 1 >= firstKey.length ? keyOverflowPage(rb, rv, first, leafCellHeaderBytes) : 0;
     if (same === firstKey.length && same === lastKey.length) {
-      const main = rv.getUint16(first + mainHighAt, true) * 4294967296 + rv.getUint32(first + mainLowAt, true);
-      this.#insertBranch(this.#depth - 1, firstKey, main, rv.getUint32(first + subAt, true), left, right, chain);
-    } else this.#insertBranch(this.#depth - 1, firstKey.subarray(0, same + 1), revisionMax, subMax, left, right, chain);
+      const main = rv.getUint16(first + mainRevHighOffset, true) * 4294967296 + rv.getUint32(first + mainRevLowOffset, true);
+      this.#insertBranch(this.#depth - 1, firstKey, main, rv.getUint32(first + subRevOffset, true), left, right, chain);
+    } else this.#insertBranch(this.#depth - 1, firstKey.subarray(0, same + 1), mainRevisionSentinel, subRevisionSentinel, left, right, chain);
   }
 
   /**
@@ -997,53 +997,53 @@ export class Tree extends Cell {
   #insertBranch(level: number, key: Uint8Array, main: number, sub: number, left: number, right: number, chain: number): void {
     const store = this.#store;
     if (level < 0) {
-      const root = store.allocate(pageType.branch);
+      const root = store.allocate(indexPageType.branch);
       const f = store.fetch(root);
-      const b = store.chunks[frameChunk(f)] as Buffer;
-      const v = store.views[frameChunk(f)] as DataView;
-      const none = this.#branchCell(key.subarray(0, 0), revisionMax, subMax, left, this.#countPage(left), 0);
-      this.#place(b, v, frameBase(f), 0, this.#scratch, none);
+      const b = store.chunks[cacheFrameChunk(f)] as Buffer;
+      const v = store.views[cacheFrameChunk(f)] as DataView;
+      const none = this.#branchCell(key.subarray(0, 0), mainRevisionSentinel, subRevisionSentinel, left, this.#countPage(left), 0);
+      this.#tryInsertCell(b, v, cacheFrameOffset(f), 0, this.#scratch, none);
       const size = this.#branchCell(key, main, sub, right, this.#countPage(right), chain);
-      this.#place(b, v, frameBase(f), 1, this.#scratch, size);
+      this.#tryInsertCell(b, v, cacheFrameOffset(f), 1, this.#scratch, size);
       this.#root = root;
       return;
     }
     const page = this.#pathPage[level] as number;
     const f = store.touch(page);
-    const b = store.chunks[frameChunk(f)] as Buffer;
-    const v = store.views[frameChunk(f)] as DataView;
-    const base = frameBase(f);
+    const b = store.chunks[cacheFrameChunk(f)] as Buffer;
+    const v = store.views[cacheFrameChunk(f)] as DataView;
+    const base = cacheFrameOffset(f);
     const index = this.#pathIndex[level] as number;
-    v.setUint32(cellAt(v, base, index) + liveAt, this.#countPage(left), true);
+    v.setUint32(cellAt(v, base, index) + liveCountOffset, this.#countPage(left), true);
     const size = this.#branchCell(key, main, sub, right, this.#countPage(right), chain);
-    if (this.#place(b, v, base, index + 1, this.#scratch, size)) return;
+    if (this.#tryInsertCell(b, v, base, index + 1, this.#scratch, size)) return;
 
     // Split the branch page. Its middle key moves to the parent.
     const cell = Buffer.from(this.#scratch.subarray(0, size));
-    const n = v.getUint16(base + countAt, true);
+    const n = v.getUint16(base + cellCountOffset, true);
     const at = index + 1;
-    const split = at === n ? n - 1 : this.#halfway(b, v, base, false);
-    const sibling = store.allocate(pageType.branch);
+    const split = at === n ? n - 1 : this.#splitIndex(b, v, base, false);
+    const sibling = store.allocate(indexPageType.branch);
     const sf = store.fetch(sibling);
-    const sb = store.chunks[frameChunk(sf)] as Buffer;
-    const sv = store.views[frameChunk(sf)] as DataView;
-    const sbase = frameBase(sf);
+    const sb = store.chunks[cacheFrameChunk(sf)] as Buffer;
+    const sv = store.views[cacheFrameChunk(sf)] as DataView;
+    const sbase = cacheFrameOffset(sf);
     this.#moveCells(b, v, base, split, sb, sv, sbase, false);
-    const placed = at <= split ? this.#place(b, v, base, at, cell, size) : this.#place(sb, sv, sbase, at - split, cell, size);
+    const placed = at <= split ? this.#tryInsertCell(b, v, base, at, cell, size) : this.#tryInsertCell(sb, sv, sbase, at - split, cell, size);
     invariant(placed, 'half a branch takes a cell', { size });
     const middle = cellAt(sv, sbase, 0);
-    const middleKey = this.#cellKey(sb, sv, middle, branchCellHeader);
-    const middleMain = sv.getUint16(middle + mainHighAt, true) * 4294967296 + sv.getUint32(middle + mainLowAt, true);
-    const middleChain = chainOf(sb, sv, middle, branchCellHeader);
-    this.#insertBranch(level - 1, middleKey, middleMain, sv.getUint32(middle + subAt, true), page, sibling, middleChain);
+    const middleKey = this.#cellKey(sb, sv, middle, branchCellHeaderBytes);
+    const middleMain = sv.getUint16(middle + mainRevHighOffset, true) * 4294967296 + sv.getUint32(middle + mainRevLowOffset, true);
+    const middleChain = keyOverflowPage(sb, sv, middle, branchCellHeaderBytes);
+    this.#insertBranch(level - 1, middleKey, middleMain, sv.getUint32(middle + subRevOffset, true), page, sibling, middleChain);
   }
 
   /**
    * Index of the first cell in the second half of a page, by size. No cell takes a quarter of a
    * page, so both halves have some.
    */
-  #halfway(b: Buffer, v: DataView, base: number, leaf: boolean): number {
-    const half = (pageBytes - v.getUint16(base + cellsAt, true) - v.getUint16(base + holesAt, true)) >> 1;
+  #splitIndex(b: Buffer, v: DataView, base: number, leaf: boolean): number {
+    const half = (indexPageBytes - v.getUint16(base + cellAreaOffset, true) - v.getUint16(base + deadBytesOffset, true)) >> 1;
     let i = 0;
     for (let sum = 0; sum < half; i++) {
       const c = cellAt(v, base, i);
@@ -1054,31 +1054,31 @@ export class Tree extends Cell {
 
   /** Moves the cells from `from` on to the end of another page, and compacts the first page. */
   #moveCells(b: Buffer, v: DataView, base: number, from: number, tb: Buffer, tv: DataView, tbase: number, leaf: boolean): void {
-    const n = v.getUint16(base + countAt, true);
+    const n = v.getUint16(base + cellCountOffset, true);
     let moved = 0;
-    let m = tv.getUint16(tbase + countAt, true);
-    let upper = tv.getUint16(tbase + cellsAt, true);
+    let m = tv.getUint16(tbase + cellCountOffset, true);
+    let upper = tv.getUint16(tbase + cellAreaOffset, true);
     for (let i = from; i < n; i++) {
       const c = cellAt(v, base, i);
       const size = leaf ? leafSize(b, v, c) : branchSize(b, v, c);
       upper -= size;
       moveBytes(b, c, tb, tbase + upper, size);
-      tv.setUint16(tbase + pageHeader + slotBytes * m++, upper, true);
+      tv.setUint16(tbase + indexPageHeaderBytes + cellSlotBytes * m++, upper, true);
       moved += size;
     }
-    tv.setUint16(tbase + countAt, m, true);
-    tv.setUint16(tbase + cellsAt, upper, true);
-    v.setUint16(base + countAt, from, true);
-    v.setUint16(base + holesAt, v.getUint16(base + holesAt, true) + moved, true);
-    if (moved > 0) this.#squeeze(b, v, base);
+    tv.setUint16(tbase + cellCountOffset, m, true);
+    tv.setUint16(tbase + cellAreaOffset, upper, true);
+    v.setUint16(base + cellCountOffset, from, true);
+    v.setUint16(base + deadBytesOffset, v.getUint16(base + deadBytesOffset, true) + moved, true);
+    if (moved > 0) this.#compactPage(b, v, base);
     setHeads(b, v, base);
     setHeads(tb, tv, tbase);
   }
 
   /** A copy of a cell's whole key. */
   #cellKey(b: Buffer, v: DataView, c: number, header: number): Buffer {
-    const inline = v.getUint16(c + inlineAt, true);
-    if ((b[c] as number) & cellFlag.longKey)
+    const inline = v.getUint16(c + inlineKeyLengthOffset, true);
+    if ((b[c] as number) & indexCellFlag.longKey)
       return this.#readOverflow(v.getUint32(c + header + inline + 4, true), v.getUint32(c + header + inline, true));
     return Buffer.from(b.subarray(c + header, c + header + inline));
   }
@@ -1089,16 +1089,16 @@ export class Tree extends Cell {
     for (let level = this.#depth - 1; level >= 0; level--) {
       const store = this.#store;
       const f = store.fetch(page);
-      const v = store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      const n = v.getUint16(base + countAt, true);
+      const v = store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      const n = v.getUint16(base + cellCountOffset, true);
       const parent = this.#pathPage[level] as number;
       const index = this.#pathIndex[level] as number;
       if (n === 0) {
         this.#removeBranch(parent, index, true);
         store.free(page);
       } else {
-        if (usedBytes(v, base) >= sparse || !this.#join(level)) return;
+        if (usedBytes(v, base) >= sparsePageBytes || !this.#mergeWithSibling(level)) return;
       }
       page = parent;
     }
@@ -1106,16 +1106,16 @@ export class Tree extends Cell {
     for (;;) {
       const store = this.#store;
       const f = store.fetch(this.#root);
-      const b = store.chunks[frameChunk(f)] as Buffer;
-      const v = store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      if (b[base + typeAt] === pageType.leaf) return;
-      const n = v.getUint16(base + countAt, true);
+      const b = store.chunks[cacheFrameChunk(f)] as Buffer;
+      const v = store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      if (b[base + pageTypeOffset] === indexPageType.leaf) return;
+      const n = v.getUint16(base + cellCountOffset, true);
       if (n > 1) return;
       const old = this.#root;
-      if (n === 0) this.#root = store.allocate(pageType.leaf);
+      if (n === 0) this.#root = store.allocate(indexPageType.leaf);
       else {
-        this.#root = v.getUint32(cellAt(v, base, 0) + childAt, true);
+        this.#root = v.getUint32(cellAt(v, base, 0) + childPageOffset, true);
         this.#removeBranch(old, 0, true);
       }
       store.free(old);
@@ -1123,39 +1123,39 @@ export class Tree extends Cell {
   }
 
   /** Merges the page of the path at this level with a neighbour, if both fit into one page. */
-  #join(level: number): boolean {
+  #mergeWithSibling(level: number): boolean {
     const store = this.#store;
     const parent = this.#pathPage[level] as number;
     const pf = store.fetch(parent);
-    const pv = store.views[frameChunk(pf)] as DataView;
-    const pbase = frameBase(pf);
-    const n = pv.getUint16(pbase + countAt, true);
+    const pv = store.views[cacheFrameChunk(pf)] as DataView;
+    const pbase = cacheFrameOffset(pf);
+    const n = pv.getUint16(pbase + cellCountOffset, true);
     const index = this.#pathIndex[level] as number;
     for (const l of [index - 1, index]) {
       if (l < 0 || l + 1 >= n) continue;
-      const left = pv.getUint32(cellAt(pv, pbase, l) + childAt, true);
-      const right = pv.getUint32(cellAt(pv, pbase, l + 1) + childAt, true);
+      const left = pv.getUint32(cellAt(pv, pbase, l) + childPageOffset, true);
+      const right = pv.getUint32(cellAt(pv, pbase, l + 1) + childPageOffset, true);
       const lf0 = store.fetch(left);
       const rf0 = store.fetch(right);
       const separator = cellAt(pv, pbase, l + 1);
-      const pb = store.chunks[frameChunk(pf)] as Buffer;
+      const pb = store.chunks[cacheFrameChunk(pf)] as Buffer;
       const sum =
-        usedBytes(store.views[frameChunk(lf0)] as DataView, frameBase(lf0)) +
-        usedBytes(store.views[frameChunk(rf0)] as DataView, frameBase(rf0)) +
+        usedBytes(store.views[cacheFrameChunk(lf0)] as DataView, cacheFrameOffset(lf0)) +
+        usedBytes(store.views[cacheFrameChunk(rf0)] as DataView, cacheFrameOffset(rf0)) +
         branchSize(pb, pv, separator);
-      if (sum > mergedMax) continue;
+      if (sum > mergedBytesMax) continue;
       const lf = store.touch(left);
       const rf = store.touch(right);
-      const lb = store.chunks[frameChunk(lf)] as Buffer;
-      const lv = store.views[frameChunk(lf)] as DataView;
-      const rb = store.chunks[frameChunk(rf)] as Buffer;
-      const rv = store.views[frameChunk(rf)] as DataView;
-      const leaf = lb[frameBase(lf) + typeAt] === pageType.leaf;
-      this.#squeeze(lb, lv, frameBase(lf));
-      if (!leaf) this.#takeSeparator(rb, rv, frameBase(rf), pb, pv, separator);
-      this.#moveCells(rb, rv, frameBase(rf), 0, lb, lv, frameBase(lf), leaf);
+      const lb = store.chunks[cacheFrameChunk(lf)] as Buffer;
+      const lv = store.views[cacheFrameChunk(lf)] as DataView;
+      const rb = store.chunks[cacheFrameChunk(rf)] as Buffer;
+      const rv = store.views[cacheFrameChunk(rf)] as DataView;
+      const leaf = lb[cacheFrameOffset(lf) + pageTypeOffset] === indexPageType.leaf;
+      this.#compactPage(lb, lv, cacheFrameOffset(lf));
+      if (!leaf) this.#takeSeparator(rb, rv, cacheFrameOffset(rf), pb, pv, separator);
+      this.#moveCells(rb, rv, cacheFrameOffset(rf), 0, lb, lv, cacheFrameOffset(lf), leaf);
       store.touch(parent);
-      const at = cellAt(pv, pbase, l) + liveAt;
+      const at = cellAt(pv, pbase, l) + liveCountOffset;
       pv.setUint32(at, this.#countPage(left), true);
       this.#removeBranch(parent, l + 1, leaf);
       store.free(right);
@@ -1170,16 +1170,16 @@ export class Tree extends Cell {
    */
   #takeSeparator(b: Buffer, v: DataView, base: number, pb: Buffer, pv: DataView, separator: number): void {
     const c = cellAt(v, base, 0);
-    const child = v.getUint32(c + childAt, true);
-    const count = v.getUint32(c + liveAt, true);
-    if ((b[c] as number) & cellFlag.longKey)
-      this.#freeOverflow(v.getUint32(c + branchCellHeader + v.getUint16(c + inlineAt, true) + 4, true));
+    const child = v.getUint32(c + childPageOffset, true);
+    const count = v.getUint32(c + liveCountOffset, true);
+    if ((b[c] as number) & indexCellFlag.longKey)
+      this.#freeOverflow(v.getUint32(c + branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true));
     const size = branchSize(pb, pv, separator);
     const cell = Buffer.from(pb.subarray(separator, separator + size));
-    cell.writeUInt32LE(child, childAt);
-    cell.writeUInt32LE(count, liveAt);
+    cell.writeUInt32LE(child, childPageOffset);
+    cell.writeUInt32LE(count, liveCountOffset);
     removeCell(b, v, base, 0, branchSize(b, v, c));
-    const placed = this.#place(b, v, base, 0, cell, size);
+    const placed = this.#tryInsertCell(b, v, base, 0, cell, size);
     invariant(placed, 'a sparse branch takes a longer key', { size });
   }
 
@@ -1189,26 +1189,26 @@ export class Tree extends Cell {
    */
   #removeBranch(page: number, index: number, freeKey: boolean): void {
     const f = this.#store.touch(page);
-    const b = this.#store.chunks[frameChunk(f)] as Buffer;
-    const v = this.#store.views[frameChunk(f)] as DataView;
-    const base = frameBase(f);
+    const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+    const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+    const base = cacheFrameOffset(f);
     const c = cellAt(v, base, index);
-    if (freeKey && (b[c] as number) & cellFlag.longKey)
-      this.#freeOverflow(v.getUint32(c + branchCellHeader + v.getUint16(c + inlineAt, true) + 4, true));
+    if (freeKey && (b[c] as number) & indexCellFlag.longKey)
+      this.#freeOverflow(v.getUint32(c + branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true));
     removeCell(b, v, base, index, branchSize(b, v, c));
   }
 
   #writeOverflow(bytes: Uint8Array): number {
     let next = 0;
-    for (let part = Math.ceil(bytes.length / overflowData) - 1; part >= 0; part--) {
-      const id = this.#store.allocate(pageType.overflow);
+    for (let part = Math.ceil(bytes.length / overflowDataBytes) - 1; part >= 0; part--) {
+      const id = this.#store.allocate(indexPageType.overflow);
       const f = this.#store.fetch(id);
-      const v = this.#store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      const piece = bytes.subarray(part * overflowData, (part + 1) * overflowData);
-      v.setUint16(base + usedAt, piece.length, true);
-      v.setUint32(base + nextAt, next, true);
-      (this.#store.chunks[frameChunk(f)] as Buffer).set(piece, base + pageHeader);
+      const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      const piece = bytes.subarray(part * overflowDataBytes, (part + 1) * overflowDataBytes);
+      v.setUint16(base + overflowUsedOffset, piece.length, true);
+      v.setUint32(base + overflowNextOffset, next, true);
+      (this.#store.chunks[cacheFrameChunk(f)] as Buffer).set(piece, base + indexPageHeaderBytes);
       next = id;
     }
     return next;
@@ -1219,14 +1219,14 @@ export class Tree extends Cell {
     let at = 0;
     for (let id = first; id !== 0;) {
       const f = this.#store.fetch(id);
-      const b = this.#store.chunks[frameChunk(f)] as Buffer;
-      const v = this.#store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      const n = v.getUint16(base + usedAt, true);
-      invariant(b[base + typeAt] === pageType.overflow && at + n <= length, 'an overflow chain has the length of its value', { id });
-      b.copy(out, at, base + pageHeader, base + pageHeader + n);
+      const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+      const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      const n = v.getUint16(base + overflowUsedOffset, true);
+      invariant(b[base + pageTypeOffset] === indexPageType.overflow && at + n <= length, 'an overflow chain has the length of its value', { id });
+      b.copy(out, at, base + indexPageHeaderBytes, base + indexPageHeaderBytes + n);
       at += n;
-      id = v.getUint32(base + nextAt, true);
+      id = v.getUint32(base + overflowNextOffset, true);
     }
     invariant(at === length, 'an overflow chain has the length of its value', { at, length });
     return out;
@@ -1237,17 +1237,17 @@ export class Tree extends Cell {
     let at = 0;
     for (let id = first; id !== 0;) {
       const f = this.#store.fetch(id);
-      const b = this.#store.chunks[frameChunk(f)] as Buffer;
-      const v = this.#store.views[frameChunk(f)] as DataView;
-      const base = frameBase(f);
-      const n = v.getUint16(base + usedAt, true);
-      invariant(b[base + typeAt] === pageType.overflow && at + n <= length, 'an overflow chain has the length of its value', { id });
+      const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
+      const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+      const base = cacheFrameOffset(f);
+      const n = v.getUint16(base + overflowUsedOffset, true);
+      invariant(b[base + pageTypeOffset] === indexPageType.overflow && at + n <= length, 'an overflow chain has the length of its value', { id });
       const m = Math.min(n, key.length - at);
-      const d = b.compare(key, at, at + m, base + pageHeader, base + pageHeader + m);
+      const d = b.compare(key, at, at + m, base + indexPageHeaderBytes, base + indexPageHeaderBytes + m);
       if (d !== 0) return d;
       if (m < n) return 1;
       at += n;
-      id = v.getUint32(base + nextAt, true);
+      id = v.getUint32(base + overflowNextOffset, true);
     }
     invariant(at === length, 'an overflow chain has the length of its value', { at, length });
     return length - key.length;
@@ -1259,27 +1259,27 @@ export class Tree extends Cell {
    */
   #shareOverflow(first: number): boolean {
     const f = this.#store.touch(first);
-    const v = this.#store.views[frameChunk(f)] as DataView;
-    const at = frameBase(f) + sharedAt;
+    const v = this.#store.views[cacheFrameChunk(f)] as DataView;
+    const at = cacheFrameOffset(f) + overflowRefCountOffset;
     const more = v.getUint32(at, true);
     if (more === 0xffffffff) return false;
     v.setUint32(at, more + 1, true);
-    this.#store.layout = Math.max(this.#store.layout, pageLayout.sharedKeys);
+    this.#store.layout = Math.max(this.#store.layout, indexPageLayout.sharedKeys);
     return true;
   }
 
   /** Releases one reference to a chain of overflow pages. The last one frees the pages. */
   #freeOverflow(first: number): void {
     const head = this.#store.fetch(first);
-    const more = (this.#store.views[frameChunk(head)] as DataView).getUint32(frameBase(head) + sharedAt, true);
+    const more = (this.#store.views[cacheFrameChunk(head)] as DataView).getUint32(cacheFrameOffset(head) + overflowRefCountOffset, true);
     if (more > 0) {
       this.#store.touch(first);
-      (this.#store.views[frameChunk(head)] as DataView).setUint32(frameBase(head) + sharedAt, more - 1, true);
+      (this.#store.views[cacheFrameChunk(head)] as DataView).setUint32(cacheFrameOffset(head) + overflowRefCountOffset, more - 1, true);
       return;
     }
     for (let id = first; id !== 0;) {
       const f = this.#store.fetch(id);
-      const next = (this.#store.views[frameChunk(f)] as DataView).getUint32(frameBase(f) + nextAt, true);
+      const next = (this.#store.views[cacheFrameChunk(f)] as DataView).getUint32(cacheFrameOffset(f) + overflowNextOffset, true);
       this.#store.free(id);
       id = next;
     }
@@ -1287,7 +1287,7 @@ export class Tree extends Cell {
 }
 
 /** The four bytes of a key after the first `prefix` ones, as a number in the same order. */
-function headOf(key: Uint8Array, prefix: number, n: number): number {
+function keyHead(key: Uint8Array, prefix: number, n: number): number {
   if (prefix + 4 <= n)
     return (
       (((key[prefix] as number) << 24) |
@@ -1301,7 +1301,7 @@ function headOf(key: Uint8Array, prefix: number, n: number): number {
   return head >>> 0;
 }
 
-/** Like `headOf`, for the inline key at `b[k]`. */
+/** Like `keyHead`, for the inline key at `b[k]`. */
 function headAt(b: Buffer, k: number, prefix: number, inline: number): number {
   let head = 0;
   for (let i = 0; i < 4; i++) head = (head << 8) | (prefix + i < inline ? (b[k + prefix + i] as number) : 0);
@@ -1310,84 +1310,84 @@ function headAt(b: Buffer, k: number, prefix: number, inline: number): number {
 
 /** Computes the common prefix of the keys in a page and writes their heads. */
 function setHeads(b: Buffer, v: DataView, base: number): void {
-  const n = v.getUint16(base + countAt, true);
-  const leaf = b[base + typeAt] === pageType.leaf;
-  const header = leaf ? leafCellHeader : branchCellHeader;
+  const n = v.getUint16(base + cellCountOffset, true);
+  const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
+  const header = leaf ? leafCellHeaderBytes : branchCellHeaderBytes;
   const first = leaf ? 0 : 1;
   let prefix = 0;
   if (n > first) {
     // The keys are sorted, so all of them share the common prefix of the first and the last.
     const x = cellAt(v, base, first);
     const y = cellAt(v, base, n - 1);
-    const m = Math.min(v.getUint16(x + inlineAt, true), v.getUint16(y + inlineAt, true));
+    const m = Math.min(v.getUint16(x + inlineKeyLengthOffset, true), v.getUint16(y + inlineKeyLengthOffset, true));
     while (prefix < m && b[x + header + prefix] === b[y + header + prefix]) prefix++;
     // A shortened key between them may have fewer inline bytes than that prefix.
     for (let i = first; i < n && prefix > sharedPrefixMax; i++) if (isShortened(b, v, cellAt(v, base, i))) prefix = sharedPrefixMax;
   }
-  v.setUint32(base + prefixAt, prefix, true);
+  v.setUint32(base + prefixLengthOffset, prefix, true);
   for (let i = first; i < n; i++) {
-    const slot = base + pageHeader + slotBytes * i;
+    const slot = base + indexPageHeaderBytes + cellSlotBytes * i;
     const c = base + v.getUint16(slot, true);
-    v.setUint32(slot + 2, headAt(b, c + header, prefix, v.getUint16(c + inlineAt, true)), true);
+    v.setUint32(slot + 2, headAt(b, c + header, prefix, v.getUint16(c + inlineKeyLengthOffset, true)), true);
   }
 }
 
 /** Compares a cell's revision with another one; the newer one comes first. */
 function compareRevision(v: DataView, c: number, main: number, sub: number): number {
-  const cellMain = v.getUint16(c + mainHighAt, true) * 4294967296 + v.getUint32(c + mainLowAt, true);
+  const cellMain = v.getUint16(c + mainRevHighOffset, true) * 4294967296 + v.getUint32(c + mainRevLowOffset, true);
   if (cellMain !== main) return cellMain > main ? -1 : 1;
-  const cellSub = v.getUint32(c + subAt, true);
+  const cellSub = v.getUint32(c + subRevOffset, true);
   return cellSub === sub ? 0 : cellSub > sub ? -1 : 1;
 }
 
 /** Compares in cell order: by key, then the newer revision first. */
-function comparePlaces(a: CellPlace, b: CellPlace): number {
+function compareCellPositions(a: CellPosition, b: CellPosition): number {
   return compareBytes(a.key, b.key) || b.main - a.main || b.sub - a.sub;
 }
 
 /** Where the cell with number `i` of a page begins. */
 function cellAt(v: DataView, base: number, i: number): number {
-  return base + v.getUint16(base + pageHeader + slotBytes * i, true);
+  return base + v.getUint16(base + indexPageHeaderBytes + cellSlotBytes * i, true);
 }
 
 /**
  * What a cell adds to the number of live keys: 1 for the newest version of a key, unless it is a
  * tombstone, and 1 less if an older tree counts the key. 0 for all other versions.
  */
-export function weight(flags: number): number {
-  if ((flags & cellFlag.newest) === 0) return 0;
-  return (flags & cellFlag.tombstone ? 0 : 1) - (flags & cellFlag.olderLive ? 1 : 0);
+export function liveKeyDelta(flags: number): number {
+  if ((flags & indexCellFlag.newest) === 0) return 0;
+  return (flags & indexCellFlag.tombstone ? 0 : 1) - (flags & indexCellFlag.olderLive ? 1 : 0);
 }
 
 /** First overflow page of a cell's key; 0 if the key is short. */
-function chainOf(b: Buffer, v: DataView, c: number, header: number): number {
-  return (b[c] as number) & cellFlag.longKey ? v.getUint32(c + header + v.getUint16(c + inlineAt, true) + 4, true) : 0;
+function keyOverflowPage(b: Buffer, v: DataView, c: number, header: number): number {
+  return (b[c] as number) & indexCellFlag.longKey ? v.getUint32(c + header + v.getUint16(c + inlineKeyLengthOffset, true) + 4, true) : 0;
 }
 
 /**
  * Whether the cell has only the short inline part of a long key, because versions share the rest.
  */
 function isShortened(b: Buffer, v: DataView, c: number): boolean {
-  return ((b[c] as number) & cellFlag.longKey) !== 0 && v.getUint16(c + inlineAt, true) < inlineKeyMax;
+  return ((b[c] as number) & indexCellFlag.longKey) !== 0 && v.getUint16(c + inlineKeyLengthOffset, true) < inlineKeyBytesMax;
 }
 
 function leafSize(b: Buffer, v: DataView, c: number): number {
   return (
-    leafCellHeader + v.getUint16(c + inlineAt, true) + ((b[c] as number) & cellFlag.longKey ? 8 : 0) + v.getUint16(c + payloadBytesAt, true)
+    leafCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + ((b[c] as number) & indexCellFlag.longKey ? 8 : 0) + v.getUint16(c + payloadLengthOffset, true)
   );
 }
 
 function branchSize(b: Buffer, v: DataView, c: number): number {
-  return branchCellHeader + v.getUint16(c + inlineAt, true) + ((b[c] as number) & cellFlag.longKey ? 8 : 0);
+  return branchCellHeaderBytes + v.getUint16(c + inlineKeyLengthOffset, true) + ((b[c] as number) & indexCellFlag.longKey ? 8 : 0);
 }
 
 function usedBytes(v: DataView, base: number): number {
   return (
-    pageHeader +
-    slotBytes * v.getUint16(base + countAt, true) +
-    pageBytes -
-    v.getUint16(base + cellsAt, true) -
-    v.getUint16(base + holesAt, true)
+    indexPageHeaderBytes +
+    cellSlotBytes * v.getUint16(base + cellCountOffset, true) +
+    indexPageBytes -
+    v.getUint16(base + cellAreaOffset, true) -
+    v.getUint16(base + deadBytesOffset, true)
   );
 }
 
@@ -1403,22 +1403,22 @@ function removeCell(b: Buffer, v: DataView, base: number, index: number, size: n
 
 /** Removes adjacent cells, which take `size` bytes together. */
 function removeCells(b: Buffer, v: DataView, base: number, index: number, cells: number, size: number): void {
-  const n = v.getUint16(base + countAt, true);
-  const slot = base + pageHeader + slotBytes * index;
-  b.copyWithin(slot, slot + slotBytes * cells, base + pageHeader + slotBytes * n);
-  v.setUint16(base + countAt, n - cells, true);
-  v.setUint16(base + holesAt, v.getUint16(base + holesAt, true) + size, true);
+  const n = v.getUint16(base + cellCountOffset, true);
+  const slot = base + indexPageHeaderBytes + cellSlotBytes * index;
+  b.copyWithin(slot, slot + cellSlotBytes * cells, base + indexPageHeaderBytes + cellSlotBytes * n);
+  v.setUint16(base + cellCountOffset, n - cells, true);
+  v.setUint16(base + deadBytesOffset, v.getUint16(base + deadBytesOffset, true) + size, true);
   if (n === cells) {
-    v.setUint16(base + cellsAt, pageBytes, true);
-    v.setUint16(base + holesAt, 0, true);
+    v.setUint16(base + cellAreaOffset, indexPageBytes, true);
+    v.setUint16(base + deadBytesOffset, 0, true);
   }
 }
 
 function writeRevision(s: Buffer, inline: number, main: number, sub: number): void {
-  s.writeUInt16LE(inline, inlineAt);
-  s.writeUInt16LE(Math.floor(main / 4294967296), mainHighAt);
-  s.writeUInt32LE(main % 4294967296, mainLowAt);
-  s.writeUInt32LE(sub, subAt);
+  s.writeUInt16LE(inline, inlineKeyLengthOffset);
+  s.writeUInt16LE(Math.floor(main / 4294967296), mainRevHighOffset);
+  s.writeUInt32LE(main % 4294967296, mainRevLowOffset);
+  s.writeUInt32LE(sub, subRevOffset);
 }
 
 function copyInto(s: Buffer, at: number, from: Uint8Array, length: number): number {

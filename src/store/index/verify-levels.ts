@@ -1,16 +1,16 @@
 /** Checks the key trees of an index and what connects them, which takes long. */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
-import type { Cell } from './cell.ts';
-import { hashKey } from './key-filter.ts';
-import { MergedCells } from './merged-cells.ts';
-import { cellFlag, revisionMax, subMax } from './page-format.ts';
-import type { Run } from './run.ts';
+import type { LeafCellView } from './cell.ts';
+import { murmurHashKey } from './key-filter.ts';
+import { MergedCellCursor } from './merged-cells.ts';
+import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
+import type { IndexRun } from './run.ts';
 
 /** Called for every version, in the order of keys and then the newest first. */
-export type EachVersion = (key: Buffer, cell: Cell, isNewest: boolean) => void;
+export type IndexVersionVisitor = (key: Buffer, cell: LeafCellView, isNewest: boolean) => void;
 
-export function verifyLevels(runs: readonly Run[], each: EachVersion): void {
+export function verifyIndexLevels(runs: readonly IndexRun[], each: IndexVersionVisitor): void {
   const owners = new Map<number, number>();
   let counted = 0;
   for (const run of runs) {
@@ -23,44 +23,44 @@ export function verifyLevels(runs: readonly Run[], each: EachVersion): void {
   invariant(counted >>> 0 === live, 'the counts of all trees add up to the live keys', { counted, live });
 }
 
-function verifyRun({ tree, filter }: Run, owners: Map<number, number>, each: EachVersion | undefined): void {
+function verifyRun({ tree, filter }: IndexRun, owners: Map<number, number>, each: IndexVersionVisitor | undefined): void {
   let previous: Buffer | undefined;
   tree.verify(() => {
     const key = tree.key();
     const isFirst = previous === undefined || compareBytes(previous, key) !== 0;
-    invariant(isFirst === ((tree.flags & cellFlag.newest) !== 0), 'the first cell of a key is its newest version', { main: tree.main });
+    invariant(isFirst === ((tree.flags & indexCellFlag.newest) !== 0), 'the first cell of a key is its newest version', { main: tree.main });
     previous = key;
     each?.(key, tree, isFirst);
-    invariant(filter?.has(key, hashKey(key)) !== false, 'the filter of a tree knows its keys', { key });
+    invariant(filter?.has(key, murmurHashKey(key)) !== false, 'the filter of a tree knows its keys', { key });
   }, owners);
 }
 
 /** @returns the number of live keys */
-function verifyLinks(runs: readonly Run[], each: EachVersion): number {
+function verifyLinks(runs: readonly IndexRun[], each: IndexVersionVisitor): number {
   let live = 0;
   let previous: { readonly key: Buffer; readonly main: number; readonly sub: number } | undefined;
   /** Whether the last tree with the current key says that older ones have it. */
   let isExpected = false;
-  const cells = new MergedCells();
+  const cells = new MergedCellCursor();
   const trees = runs.map((run) => run.tree);
-  for (let more = cells.seek(trees, emptyBytes, revisionMax, subMax); more; more = cells.step()) {
+  for (let more = cells.seek(trees, emptyBytes, mainRevisionSentinel, subRevisionSentinel); more; more = cells.step()) {
     const cell = cells.current;
     const { flags, main, sub } = cell;
     const key = cell.key();
     const order = previous === undefined ? -1 : compareBytes(previous.key, key);
     invariant(order <= 0, 'keys ascend over all trees', { main });
     invariant(cells.isFirst === order < 0, 'a key begins with its newest version', { main });
-    const isLive = (flags & cellFlag.tombstone) === 0;
+    const isLive = (flags & indexCellFlag.tombstone) === 0;
     if (cells.isFirst) {
       invariant(!isExpected, 'an older tree has the key', { main: previous?.main });
       if (isLive) live++;
     } else {
       const isOlder = previous !== undefined && (main < previous.main || (main === previous.main && sub < previous.sub));
       invariant(isOlder, 'younger trees have the newer versions', { main });
-      if (flags & cellFlag.newest) invariant(isExpected === isLive, 'trees know whether older ones have a key', { main });
+      if (flags & indexCellFlag.newest) invariant(isExpected === isLive, 'trees know whether older ones have a key', { main });
     }
-    if (flags & cellFlag.newest) isExpected = (flags & cellFlag.olderLive) !== 0;
-    else invariant((flags & cellFlag.olderLive) === 0, 'only the first cell of a key tells about older trees', { main });
+    if (flags & indexCellFlag.newest) isExpected = (flags & indexCellFlag.olderLive) !== 0;
+    else invariant((flags & indexCellFlag.olderLive) === 0, 'only the first cell of a key tells about older trees', { main });
     previous = { key, main, sub };
     each(key, cell, cells.isFirst);
   }

@@ -5,36 +5,36 @@
 import { invariant } from '../../base/invariant.ts';
 import type { IndexRoots } from './key-index.ts';
 import {
-  branchCellHeader,
-  cellFlag,
-  childAt,
-  countAt,
-  inlineAt,
-  leafCellHeader,
-  nextAt,
-  pageBytes,
-  pageHeader,
-  pageType,
-  slotBytes,
-  typeAt,
+  branchCellHeaderBytes,
+  indexCellFlag,
+  childPageOffset,
+  cellCountOffset,
+  inlineKeyLengthOffset,
+  leafCellHeaderBytes,
+  overflowNextOffset,
+  indexPageBytes,
+  indexPageHeaderBytes,
+  indexPageType,
+  cellSlotBytes,
+  pageTypeOffset,
 } from './page-format.ts';
-import { frameBase, frameChunk, type PageStore } from './page-store.ts';
+import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
 
 /** @param marks  bitmap pages that belong to the log */
-export function verifyPages(store: PageStore, roots: IndexRoots, marks: Iterable<number>): void {
+export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoots, marks: Iterable<number>): void {
   const owned = new Set<number>();
   const own = (id: number): void => {
     invariant(!owned.has(id), 'a page of the index has one owner', { id });
     owned.add(id);
   };
-  const copy = Buffer.alloc(pageBytes);
+  const copy = Buffer.alloc(indexPageBytes);
   const read = (id: number): void => {
     store.beginOp();
     const f = store.fetch(id);
-    (store.chunks[frameChunk(f)] as Buffer).copy(copy, 0, frameBase(f), frameBase(f) + pageBytes);
+    (store.chunks[cacheFrameChunk(f)] as Buffer).copy(copy, 0, cacheFrameOffset(f), cacheFrameOffset(f) + indexPageBytes);
   };
   const ownChain = (first: number): void => {
-    for (let id = first; id !== 0; id = copy.readUInt32LE(nextAt)) {
+    for (let id = first; id !== 0; id = copy.readUInt32LE(overflowNextOffset)) {
       own(id);
       read(id);
     }
@@ -47,17 +47,17 @@ export function verifyPages(store: PageStore, roots: IndexRoots, marks: Iterable
   const values: number[] = [];
   for (let id = trees.pop(); id !== undefined; id = trees.pop()) {
     read(id);
-    const isLeaf = copy[typeAt] === pageType.leaf;
-    for (let i = copy.readUInt16LE(countAt); i-- > 0;) {
-      const cell = copy.readUInt16LE(pageHeader + slotBytes * i);
+    const isLeaf = copy[pageTypeOffset] === indexPageType.leaf;
+    for (let i = copy.readUInt16LE(cellCountOffset); i-- > 0;) {
+      const cell = copy.readUInt16LE(indexPageHeaderBytes + cellSlotBytes * i);
       const flags = copy[cell] as number;
-      const keyEnd = cell + (isLeaf ? leafCellHeader : branchCellHeader) + copy.readUInt16LE(cell + inlineAt);
-      const isLong = (flags & cellFlag.longKey) !== 0;
+      const keyEnd = cell + (isLeaf ? leafCellHeaderBytes : branchCellHeaderBytes) + copy.readUInt16LE(cell + inlineKeyLengthOffset);
+      const isLong = (flags & indexCellFlag.longKey) !== 0;
       if (isLong) keys.add(copy.readUInt32LE(keyEnd + 4));
       if (isLeaf) {
-        if (flags & cellFlag.longPayload) values.push(copy.readUInt32LE(keyEnd + (isLong ? 8 : 0) + 4));
+        if (flags & indexCellFlag.longPayload) values.push(copy.readUInt32LE(keyEnd + (isLong ? 8 : 0) + 4));
       } else {
-        const child = copy.readUInt32LE(cell + childAt);
+        const child = copy.readUInt32LE(cell + childPageOffset);
         own(child);
         trees.push(child);
       }

@@ -1,14 +1,14 @@
 /** What the cells of the key tree contain: the payload that `page-format.ts` describes. */
-import type { NewestVersion, Version } from '../backend.ts';
+import type { NewestVersion, StoredVersion } from '../backend.ts';
 import { invariant } from '../../base/invariant.ts';
-import type { Cell } from './cell.ts';
-import { cellFlag } from './page-format.ts';
+import type { LeafCellView } from './cell.ts';
+import { indexCellFlag } from './page-format.ts';
 
 /**
  * A version with the position and the size of its row, so that a single read fetches it. `position`
  * is the offset in the segment.
  */
-export interface IndexVersion extends Version {
+export interface IndexVersion extends StoredVersion {
   /**
    * The segment in which the row was first written. Separate from the offset, since a double cannot
    * hold both 32-bit numbers.
@@ -19,21 +19,21 @@ export interface IndexVersion extends Version {
 }
 
 /** Size of the payload field with version and create revision, in bytes. */
-export const countBytes = 10;
+export const versionFieldBytes = 10;
 
 /** Size of a payload without its last field. */
-export function shortPayload(flags: number): number {
-  return (flags & cellFlag.lease) !== 0 ? 20 : 12;
+export function basePayloadBytes(flags: number): number {
+  return (flags & indexCellFlag.lease) !== 0 ? 20 : 12;
 }
 
 /** Size of the largest payload, in bytes. */
-export const payloadMax = 20 + countBytes;
+export const versionPayloadBytesMax = 20 + versionFieldBytes;
 
 /** A larger version count counts as unknown. */
-const countMax = 0xffffffff;
+const versionCountMax = 0xffffffff;
 
 /** Writes a payload. `lease`: 0n = none; `version`: 0 = unknown. @returns its size */
-export function writePayload(
+export function writeVersionPayload(
   p: DataView,
   at: number,
   main: number,
@@ -54,45 +54,45 @@ export function writePayload(
     p.setBigUint64(at + 12, BigInt.asUintN(64, lease));
     end = 20;
   }
-  if (version === 0 || version > countMax || (version === 1 && createRevision === main)) return end;
+  if (version === 0 || version > versionCountMax || (version === 1 && createRevision === main)) return end;
   p.setUint32(at + end, version, true);
   p.setUint16(at + end + 4, Math.floor(createRevision / 4294967296), true);
   p.setUint32(at + end + 6, createRevision % 4294967296, true);
-  return end + countBytes;
+  return end + versionFieldBytes;
 }
 
 /** The flags of a cell with such a payload. */
-export function versionFlags(tombstone: boolean, lease: bigint, version: number): number {
-  const isCounted = version > 0 && version <= countMax;
-  return (tombstone ? cellFlag.tombstone : 0) | (lease === 0n ? 0 : cellFlag.lease) | (isCounted ? cellFlag.counted : 0);
+export function versionCellFlags(tombstone: boolean, lease: bigint, version: number): number {
+  const isCounted = version > 0 && version <= versionCountMax;
+  return (tombstone ? indexCellFlag.tombstone : 0) | (lease === 0n ? 0 : indexCellFlag.lease) | (isCounted ? indexCellFlag.counted : 0);
 }
 
-export function leaseAt(t: Cell): bigint {
+export function readCellLease(t: LeafCellView): bigint {
   return t.view.getBigInt64(t.payload + 12);
 }
 
-export function versionAt(t: Cell): IndexVersion {
+export function readCellVersion(t: LeafCellView): IndexVersion {
   const p = t.payload;
   const v = t.view;
   return {
     main: t.main,
     sub: t.sub,
-    tombstone: (t.flags & cellFlag.tombstone) !== 0,
+    tombstone: (t.flags & indexCellFlag.tombstone) !== 0,
     segment: v.getUint32(p, true),
     position: v.getUint32(p + 4, true),
     size: v.getUint32(p + 8, true),
   };
 }
 
-export function newestAt(t: Cell): IndexVersion & NewestVersion {
+export function readCellNewestVersion(t: LeafCellView): IndexVersion & NewestVersion {
   const p = t.payload;
   const v = t.view;
   const flags = t.flags;
   const main = t.main;
   let version = 0;
   let createRevision = 0;
-  if ((flags & cellFlag.counted) !== 0) {
-    const at = shortPayload(flags);
+  if ((flags & indexCellFlag.counted) !== 0) {
+    const at = basePayloadBytes(flags);
     if (t.payloadBytes > at) {
       version = v.getUint32(p + at, true);
       createRevision = v.getUint16(p + at + 4, true) * 4294967296 + v.getUint32(p + at + 6, true);
@@ -104,7 +104,7 @@ export function newestAt(t: Cell): IndexVersion & NewestVersion {
   return {
     main,
     sub: t.sub,
-    tombstone: (flags & cellFlag.tombstone) !== 0,
+    tombstone: (flags & indexCellFlag.tombstone) !== 0,
     segment: v.getUint32(p, true),
     position: v.getUint32(p + 4, true),
     size: v.getUint32(p + 8, true),

@@ -9,13 +9,13 @@
  * before the old ones are free. So the file is as large as the highest number of pages that were in
  * use at any commit, until it is defragmented. Compared with etcd 3.7.1.
  */
-import { bucketCount, recordHeader } from './format.ts';
+import { bucketCount, recordHeaderBytes } from './format.ts';
 
-const page = 4096;
+const pageSize = 4096;
 /** Bytes of elements in a page of the key bucket. */
-const filled = 3690;
+const filledPageBytes = 3690;
 /** Larger elements are stored in pairs in a run of pages. */
-const pairFrom = 1835;
+const pairedElementBytesMin = 1835;
 /** Smaller buckets are stored within the root page (a quarter of a page). */
 const inlineMax = 1000;
 /** Two meta pages, the root page with the buckets, and the freelist. */
@@ -28,22 +28,22 @@ const commitPages = 2;
 /**
  * The bytes of filled pages that a row takes: its share of the whole elements that fit in a page.
  */
-export function rowCost(elementBytes: number): number {
-  if (elementBytes <= pairFrom) return filled / Math.floor((filled - 20) / elementBytes);
-  return (Math.ceil((2 * elementBytes + 16) / page) * filled) / 2;
+export function boltRowPageBytes(elementBytes: number): number {
+  if (elementBytes <= pairedElementBytesMin) return filledPageBytes / Math.floor((filledPageBytes - 20) / elementBytes);
+  return (Math.ceil((2 * elementBytes + 16) / pageSize) * filledPageBytes) / 2;
 }
 
 /** Bytes that an entry of a small bucket takes in bbolt. */
-export function entryBytes(key: Uint8Array, value: Uint8Array): number {
+export function boltBucketEntryBytes(key: Uint8Array, value: Uint8Array): number {
   return 16 + key.length + value.length;
 }
 
 /** Bytes that a row takes in bbolt: element header, revision key and value. */
-export function elementBytes(recordBytes: number): number {
-  return recordBytes - recordHeader + 16;
+export function boltRowElementBytes(recordBytes: number): number {
+  return recordBytes - recordHeaderBytes + 16;
 }
 
-export class BoltSize {
+export class BoltSizeEstimator {
   #rows: number;
   readonly buckets: number[];
   #highWater: number;
@@ -76,14 +76,14 @@ export class BoltSize {
   }
 
   addRow(elementBytes: number): void {
-    this.#rows += rowCost(elementBytes);
+    this.#rows += boltRowPageBytes(elementBytes);
     this.#fresh = true;
     this.#tailBytes += elementBytes;
     this.#tailCount++;
-    if (this.#tailCount >= 4 && this.#tailBytes > page) {
+    if (this.#tailCount >= 4 && this.#tailBytes > pageSize) {
       // The leaf is split; at least two elements remain in the new last one.
       const left = this.#last + elementBytes;
-      const pages = Math.ceil((this.#tailBytes - left) / page);
+      const pages = Math.ceil((this.#tailBytes - left) / pageSize);
       if (pages > 1) this.#freshRuns += pages;
       this.#tailBytes = left;
       this.#tailCount = 2;
@@ -93,7 +93,7 @@ export class BoltSize {
   }
 
   removeRow(elementBytes: number): void {
-    this.#rows -= rowCost(elementBytes);
+    this.#rows -= boltRowPageBytes(elementBytes);
   }
 
   /** Call this when an entry of a small bucket was added (positive size) or removed (negative). */
@@ -111,7 +111,7 @@ export class BoltSize {
   commit(): void {
     const inUse = this.pagesInUse;
     if (this.#fresh) {
-      const tail = Math.ceil(this.#tailBytes / page);
+      const tail = Math.ceil(this.#tailBytes / pageSize);
       const runs = this.#freshRuns + (tail > 1 ? tail : 0);
       // A run needs adjacent free pages, and the pages of earlier commits are not free immediately.
       // So the file grows by the run.
@@ -128,21 +128,21 @@ export class BoltSize {
   defragment(): void {
     this.#inUseBefore = this.pagesInUse;
     this.#highWater = this.#inUseBefore + commitPages;
-    const tail = this.#last > pairFrom || this.#secondLast > pairFrom ? this.#last + this.#secondLast : 0;
+    const tail = this.#last > pairedElementBytesMin || this.#secondLast > pairedElementBytesMin ? this.#last + this.#secondLast : 0;
     this.#tailBytes = Math.min(tail, this.#rows);
     this.#tailCount = Math.min(2, this.#tailCount);
   }
 
   get sizeBytes(): number {
-    return Math.max(this.#highWater, this.pagesInUse + commitPages) * page;
+    return Math.max(this.#highWater, this.pagesInUse + commitPages) * pageSize;
   }
   get inUseBytes(): number {
-    return this.pagesInUse * page;
+    return this.pagesInUse * pageSize;
   }
 }
 
 function bucketPages(bytes: number): number {
   if (bytes <= inlineMax) return 0;
-  const leaves = Math.ceil(bytes / filled);
+  const leaves = Math.ceil(bytes / filledPageBytes);
   return leaves + (leaves > 1 ? Math.ceil(leaves / 110) : 0);
 }

@@ -4,19 +4,19 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { KeyIndex } from '../index/key-index.ts';
-import { encodeImage } from './format.ts';
+import { encodeBucketImage } from './format.ts';
 
 /** Size of the entries written with one commit: about 1 ms. */
 const sliceBytes = 48 * 1024;
 
-export class BucketImage {
+export class BucketImageWriter {
   /** The key with which the next slice begins; undefined when no image is being written. */
   #from: Uint8Array | undefined;
   #isFirst = false;
   /** The segment in which the image began. */
   #segment = 0;
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#from !== undefined;
   }
 
@@ -34,7 +34,7 @@ export class BucketImage {
     const from = this.#from;
     if (from === undefined) return undefined;
     const slice = index.bucketSlice(from, sliceBytes);
-    const record = encodeImage({ first: this.#isFirst, last: slice.next === undefined, from, to: slice.next, entries: slice.entries });
+    const record = encodeBucketImage({ first: this.#isFirst, last: slice.next === undefined, from, to: slice.next, entries: slice.entries });
     this.#isFirst = false;
     this.#from = slice.next;
     return { record, whole: slice.next === undefined ? this.#segment : undefined };

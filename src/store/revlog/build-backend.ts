@@ -1,6 +1,6 @@
 /** Builds a backend directory from rows and entries: restore, migration, a received snapshot. */
-import type { BackendBuilder, BucketName, Row } from '../backend.ts';
-import { keyValueFields } from './format.ts';
+import type { BackendBuilder, BucketName, RevisionRow } from '../backend.ts';
+import { readKeyValueFields } from './format.ts';
 import type { LogBackendOptions } from './log-backend.ts';
 import { LogBackend } from './log-backend.ts';
 
@@ -15,8 +15,8 @@ export function buildBackend(options: LogBackendOptions, how?: { readonly inSlic
   options.disk.removeTree(options.dir);
   const backend = new LogBackend(options, { build: how?.inSlices === true ? 'in slices' : 'at once' });
   return {
-    addRow(row: Row): void {
-      const fields = keyValueFields(row.value);
+    addRow(row: RevisionRow): void {
+      const fields = readKeyValueFields(row.value);
       backend.append({ main: row.main, sub: row.sub, tombstone: row.tombstone, kv: row.value, ...fields });
     },
     addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {

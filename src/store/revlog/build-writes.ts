@@ -2,27 +2,27 @@
  * Writes a store that is being built, on the calling thread. Segments are synced late, when the
  * system has written most of them by itself.
  */
-import { batchBytesMax } from './commits.ts';
-import type { LogFile } from './log-file.ts';
-import type { StoreParts } from './store-parts.ts';
+import { commitBatchBytesMax } from './commits.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /**
  * The newest finished segments are not synced yet, so that the system can write them in the
  * background.
  */
-const behindMax = 4;
+const unsyncedSegmentsMax = 4;
 
-export class BuildWrites {
-  readonly #parts: StoreParts;
+export class StoreBuildWriter {
+  readonly #parts: StoreComponents;
   /** Finished segments that are not synced yet. */
-  readonly #finished: LogFile[] = [];
+  readonly #finished: LogSegmentFile[] = [];
 
-  constructor(parts: StoreParts) {
+  constructor(parts: StoreComponents) {
     this.#parts = parts;
   }
 
   maybeFlush(): void {
-    if (this.#parts.commits.bytesSince >= batchBytesMax) this.#flush();
+    if (this.#parts.commits.bytesSince >= commitBatchBytesMax) this.#flush();
   }
 
   #flush(): void {
@@ -32,7 +32,7 @@ export class BuildWrites {
       commits.roll();
     }
     this.#write();
-    this.#sync(behindMax);
+    this.#sync(unsyncedSegmentsMax);
   }
 
   #write(): void {
@@ -48,7 +48,7 @@ export class BuildWrites {
   /** Syncs all but the last `left` of the finished segments. */
   #sync(left: number): void {
     while (this.#finished.length > left) {
-      const file = this.#finished.shift() as LogFile;
+      const file = this.#finished.shift() as LogSegmentFile;
       file.file.sync();
       this.#parts.log.finished(file, this.#parts.readers);
     }

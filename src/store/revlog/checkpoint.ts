@@ -21,28 +21,28 @@ import { type Disk, type DiskFile, type DiskOp, type DiskThread, DiskError } fro
 import type { Clock } from '../../base/clock.ts';
 import { syncEveryBytes, tryUnlink } from '../files.ts';
 import type { IndexRoots } from '../index/key-index.ts';
-import { pageLayout } from '../index/page-format.ts';
-import type { PageStore, PageTable } from '../index/page-store.ts';
+import { indexPageLayout } from '../index/page-format.ts';
+import type { IndexPageStore, IndexPageTable } from '../index/page-store.ts';
 import type { LogPosition } from './format.ts';
 import { RowDirectory } from './log-file.ts';
 
 const magic = 'TSINDEX';
-const layouts: readonly number[] = Object.values(pageLayout);
-export const checkpointName = 'index.ckpt';
+const layouts: readonly number[] = Object.values(indexPageLayout);
+export const checkpointFileName = 'index.ckpt';
 
 /** A segment file as it was at the checkpoint. */
-export interface CheckpointFile {
+export interface CheckpointSegment {
   readonly first: number;
   readonly last: number;
   readonly generation: number;
   readonly deadBytes: number;
   readonly bitmaps: readonly number[];
-  /** See `UnplacedDead.revisions`; absent if there are none. Earlier releases ignore it. */
+  /** See `UnmarkedDeadRows.revisions`; absent if there are none. Earlier releases ignore it. */
   readonly unplacedDead?: readonly number[];
 }
 
 /** Row statistics of the last segment, which has no trailer yet. */
-export interface TailState {
+export interface TailSegmentStats {
   readonly rows: number;
   readonly rowBytes: number;
   readonly firstMain: number;
@@ -59,19 +59,19 @@ export interface CheckpointState {
   readonly pagesName: string;
   readonly slotCount: number;
   readonly roots: IndexRoots;
-  readonly files: readonly CheckpointFile[];
-  readonly tail: TailState;
-  /** See `LogState.firstReplacing`. Checkpoints of earlier releases do not have it. */
+  readonly files: readonly CheckpointSegment[];
+  readonly tail: TailSegmentStats;
+  /** See `LogCommitState.firstReplacing`. Checkpoints of earlier releases do not have it. */
   readonly firstReplacing?: number;
 }
 
 export interface LoadedCheckpoint {
   readonly state: CheckpointState;
-  readonly table: PageTable;
+  readonly table: IndexPageTable;
   readonly directory: RowDirectory;
 }
 
-export function encodeCheckpoint(state: Omit<CheckpointState, 'slotCount'>, table: PageTable, directory: Buffer): Buffer {
+export function encodeCheckpoint(state: Omit<CheckpointState, 'slotCount'>, table: IndexPageTable, directory: Buffer): Buffer {
   const text = Buffer.from(JSON.stringify({ ...state, slotCount: table.slotCount }), 'utf8');
   const n = table.pageCount;
   const b = Buffer.allocUnsafeSlow(16 + 4 + text.length + 4 + 8 * n + directory.length);
@@ -92,7 +92,7 @@ export function encodeCheckpoint(state: Omit<CheckpointState, 'slotCount'>, tabl
  * so it may still be damaged.
  */
 export function hasCheckpoint(disk: Disk, dir: string): boolean {
-  const path = `${dir}/${checkpointName}`;
+  const path = `${dir}/${checkpointFileName}`;
   if (disk.stat(path) === undefined) return false;
   const b = Buffer.alloc(magic.length + 1);
   const file = disk.open(path, { write: false });
@@ -109,7 +109,7 @@ export function hasCheckpoint(disk: Disk, dir: string): boolean {
  * Never throws, since the index can be rebuilt from the log.
  */
 export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpoint | undefined; why: string } {
-  const path = `${dir}/${checkpointName}`;
+  const path = `${dir}/${checkpointFileName}`;
   let b: Buffer;
   try {
     const stat = disk.stat(path);
@@ -156,12 +156,12 @@ const slicePages = 128;
  */
 const inFlightBytesMax = 4 * 1024 * 1024;
 
-export interface CheckpointRun {
+export interface CheckpointWriterOptions {
   readonly disk: Disk;
   readonly dir: string;
   readonly clock: Clock;
   readonly thread: DiskThread;
-  readonly store: PageStore;
+  readonly store: IndexPageStore;
   readonly state: Omit<CheckpointState, 'slotCount'>;
   /** The directory of the last segment, with its entries at that time. */
   readonly directory: Buffer;
@@ -178,7 +178,7 @@ export interface CheckpointRun {
 
 /** Writes one checkpoint: the pages in slices, then the descriptor. */
 export class CheckpointWriter {
-  readonly #run: CheckpointRun;
+  readonly #run: CheckpointWriterOptions;
   #inFlight = 0;
   #unsyncedBytes = 0;
   #stepping = true;
@@ -186,7 +186,7 @@ export class CheckpointWriter {
   #finishing = false;
   cancelled = false;
 
-  constructor(run: CheckpointRun) {
+  constructor(run: CheckpointWriterOptions) {
     this.#run = run;
     run.store.beginCheckpoint();
     this.#schedule();
@@ -211,7 +211,7 @@ export class CheckpointWriter {
   runNow(): void {
     const { store, disk, dir } = this.#run;
     this.cancelled = true;
-    const path = `${dir}/${checkpointName}`;
+    const path = `${dir}/${checkpointFileName}`;
     let named = false;
     try {
       for (let more = true; more;) {
@@ -269,7 +269,7 @@ export class CheckpointWriter {
         ops.push({ kind: 'sync', file: store.file });
         this.#unsyncedBytes = 0;
       }
-      submitJob(this.#run.thread, ops, (error) => {
+      submitDiskOps(this.#run.thread, ops, (error) => {
         this.#inFlight -= bytes;
         if (error !== undefined) this.#fail(error, false);
         store.giveBack(buffers);
@@ -286,7 +286,7 @@ export class CheckpointWriter {
     const { dir, store, thread, done } = this.#run;
     store.abandonCheckpoint(named);
     // Remove the incomplete descriptor, since the disk may be full.
-    thread.submit([{ kind: 'unlink', path: `${dir}/${checkpointName}.tmp` }], () => undefined);
+    thread.submit([{ kind: 'unlink', path: `${dir}/${checkpointFileName}.tmp` }], () => undefined);
     done(error);
   }
 
@@ -294,7 +294,7 @@ export class CheckpointWriter {
     this.#finishing = true;
     failpoint('checkpointBeforePublish');
     const { disk, dir, store, thread } = this.#run;
-    const path = `${dir}/${checkpointName}`;
+    const path = `${dir}/${checkpointFileName}`;
     const bytes = encodeCheckpoint(this.#run.state, store.checkpointTable(), this.#run.directory);
     let file: DiskFile;
     try {
@@ -334,7 +334,7 @@ export class CheckpointWriter {
 const jobOpsMax = 64;
 
 /** Submits the operations in as few jobs as possible. Calls `done` once, with the first error. */
-export function submitJob(thread: DiskThread, ops: readonly DiskOp[], done: (error: DiskError | undefined) => void): void {
+export function submitDiskOps(thread: DiskThread, ops: readonly DiskOp[], done: (error: DiskError | undefined) => void): void {
   let first: DiskError | undefined;
   for (let from = 0; ; from += jobOpsMax) {
     const last = from + jobOpsMax >= ops.length;

@@ -5,20 +5,20 @@
  */
 import type { Timer } from '../../base/clock.ts';
 import { DiskError, type DiskOp } from '../../base/disk.ts';
-import { failpoint, failpointThen } from '../../base/failpoint.ts';
-import { BucketImage } from './bucket-image.ts';
-import { submitJob } from './checkpoint.ts';
-import { type CommitState, encodeCommit, encodeHeader } from './format.ts';
-import { LogFile, logStart } from './log-file.ts';
-import type { Chunk } from './log-store.ts';
-import { PendingKills } from './pending-kills.ts';
-import type { StoreParts } from './store-parts.ts';
+import { failpoint, failpointWithCallback } from '../../base/failpoint.ts';
+import { BucketImageWriter } from './bucket-image.ts';
+import { submitDiskOps } from './checkpoint.ts';
+import { type CommitRecord, encodeCommitRecord, encodeSegmentHeader } from './format.ts';
+import { LogSegmentFile, logStartPosition } from './log-file.ts';
+import type { LogChunk } from './log-store.ts';
+import { KillRecordBuffer } from './pending-kills.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /**
  * When this many bytes are waiting, a commit starts immediately. That limits the memory, and what
  * the WAL has to replay after a crash.
  */
-export const batchBytesMax = 4 * 1024 * 1024;
+export const commitBatchBytesMax = 4 * 1024 * 1024;
 /**
  * Records are passed to the disk thread in portions of this size, before their commit record. Each
  * is copied, which must not take long.
@@ -47,17 +47,17 @@ const busyBytes = unwrittenBytesMax / 4;
 const segmentBytesLimit = 2 ** 31;
 
 /** Records to be written, in order. */
-export interface Outgoing {
+export interface PendingLogWrites {
   readonly ops: DiskOp[];
-  readonly chunks: readonly Chunk[];
+  readonly chunks: readonly LogChunk[];
   /** The segment that these records complete, if any. */
-  readonly sealing: LogFile | undefined;
+  readonly sealing: LogSegmentFile | undefined;
 }
 
-export class Commits {
-  readonly #parts: StoreParts;
-  readonly kills = new PendingKills();
-  readonly #image = new BucketImage();
+export class LogCommitter {
+  readonly #parts: StoreComponents;
+  readonly kills = new KillRecordBuffer();
+  readonly #image = new BucketImageWriter();
 
   #inFlight = false;
   #changes = 0;
@@ -70,14 +70,14 @@ export class Commits {
   #bytesUnsubmitted = 0;
   #timer: Timer | undefined;
   #waiting: (() => void)[] = [];
-  #fixed: ((commit: CommitState) => void)[] = [];
-  readonly #refusals = new Set<(error: unknown) => void>();
+  #onCommitFixed: ((commit: CommitRecord) => void)[] = [];
+  readonly #rejecters = new Set<(error: unknown) => void>();
   /** Callers that wait until the disk has caught up. */
   readonly #behind: (() => void)[] = [];
   #deferred = false;
   /** Writes that complete the last segment. They are submitted before the next commit. */
   #sealingWrites: DiskOp[] = [];
-  #sealing: LogFile | undefined;
+  #sealing: LogSegmentFile | undefined;
   #syncDir = false;
   /** Whether the next commit begins a new segment, however small the last one is. */
   leaveTail = false;
@@ -89,7 +89,7 @@ export class Commits {
    */
   #tailUnsynced = false;
 
-  constructor(parts: StoreParts) {
+  constructor(parts: StoreComponents) {
     this.#parts = parts;
   }
 
@@ -98,16 +98,16 @@ export class Commits {
     return this.#bytesSince;
   }
 
-  get isImageUnderWay(): boolean {
-    return this.#image.isUnderWay;
+  get isImageInProgress(): boolean {
+    return this.#image.isInProgress;
   }
 
   /** Registers the first segment of a new log. */
-  startLog(file: LogFile): void {
+  startLog(file: LogSegmentFile): void {
     const { state, log } = this.#parts;
     state.imageSegment = 1;
     state.imageDurable = 1;
-    log.appendRecord(encodeHeader(file.header));
+    log.appendRecord(encodeSegmentHeader(file.header));
     this.#syncDir = true;
     // The file's name becomes durable with its first commit.
     this.#tailUnsynced = true;
@@ -149,10 +149,10 @@ export class Commits {
   touch(): void {
     this.#changed = true;
     this.#wrote = true;
-    if (!this.#inFlight) this.#armUnlessOver();
+    if (!this.#inFlight) this.#armUnlessClosed();
   }
 
-  #armUnlessOver(): void {
+  #armUnlessClosed(): void {
     const { isClosed, isBuild } = this.#parts;
     if (this.#timer === undefined && !isBuild && !isClosed) this.#armTimer();
   }
@@ -178,7 +178,7 @@ export class Commits {
     this.touch();
     this.#wrote = false;
     if (wrote) failpoint('afterWritebackBuf');
-    if (this.#changes >= this.#parts.options.batchOps || this.#bytesSince >= batchBytesMax) this.#start();
+    if (this.#changes >= this.#parts.options.batchOps || this.#bytesSince >= commitBatchBytesMax) this.#start();
     this.maybeWriteEarly();
   }
 
@@ -191,7 +191,7 @@ export class Commits {
       return;
     const ops: DiskOp[] = [];
     const chunks = this.#takeWrites(ops);
-    submitJob(thread, ops, (error) => {
+    submitDiskOps(thread, ops, (error) => {
       for (const c of chunks) c.underWay--;
       if (error !== undefined) fail(error);
     });
@@ -210,9 +210,9 @@ export class Commits {
     return new Promise((resolve, reject) => {
       const { failure } = this.#parts;
       if (failure !== undefined) reject(failure);
-      this.#refusals.add(reject);
+      this.#rejecters.add(reject);
       this.next(() => {
-        this.#refusals.delete(reject);
+        this.#rejecters.delete(reject);
         resolve();
       });
     });
@@ -220,8 +220,8 @@ export class Commits {
 
   /** Rejects what waits in `committed`. */
   refuse(error: unknown): void {
-    for (const reject of this.#refusals) reject(error);
-    this.#refusals.clear();
+    for (const reject of this.#rejecters) reject(error);
+    this.#rejecters.clear();
   }
 
   /**
@@ -229,7 +229,7 @@ export class Commits {
    */
   get unwrittenBytes(): number {
     const { checkpoints, pages } = this.#parts;
-    return this.#bytesSince + this.#bytesInFlight + (checkpoints.isUnderWay ? pages.excessBytes : 0);
+    return this.#bytesSince + this.#bytesInFlight + (checkpoints.isInProgress ? pages.excessBytes : 0);
   }
 
   get isBehind(): boolean {
@@ -243,10 +243,10 @@ export class Commits {
 
   onCaughtUp(callback: () => void): void {
     this.#behind.push(callback);
-    this.tellCaughtUp();
+    this.notifyCaughtUp();
   }
 
-  tellCaughtUp(): void {
+  notifyCaughtUp(): void {
     if (this.#behind.length === 0 || this.isBehind) return;
     for (const callback of this.#behind.splice(0)) this.#parts.clock.defer(callback);
   }
@@ -255,8 +255,8 @@ export class Commits {
    * Makes the next commit happen even if nothing changed, and calls `fixed` once its content is
    * decided.
    */
-  onNext(fixed: (commit: CommitState) => void): void {
-    this.#fixed.push(fixed);
+  onNext(fixed: (commit: CommitRecord) => void): void {
+    this.#onCommitFixed.push(fixed);
     this.noteState();
   }
 
@@ -271,7 +271,7 @@ export class Commits {
   }
 
   get #isDue(): boolean {
-    return this.#changed || this.#image.isUnderWay || this.leaveTail || this.#parts.checkpoints.isDue;
+    return this.#changed || this.#image.isInProgress || this.leaveTail || this.#parts.checkpoints.isDue;
   }
 
   #start(): void {
@@ -289,7 +289,7 @@ export class Commits {
     failpoint('commitBeforePreCommitHook');
     const commit = this.encode();
     failpoint('commitAfterPreCommitHook');
-    for (const fixed of this.#fixed.splice(0)) fixed(commit);
+    for (const fixed of this.#onCommitFixed.splice(0)) fixed(commit);
     const { tail } = log;
     const { ops, chunks, sealing } = this.take();
     ops.push({ kind: 'sync', file: tail.file });
@@ -304,17 +304,17 @@ export class Commits {
       if (settles) this.#tailUnsynced = false;
       this.#durable(commit, image, sealing, waiting);
     };
-    failpointThen('beforeCommit', () => {
+    failpointWithCallback('beforeCommit', () => {
       if (parts.isDisposed) return;
-      submitJob(thread, ops, (error) => {
+      submitDiskOps(thread, ops, (error) => {
         for (const c of chunks) c.underWay--;
         if (error !== undefined) fail(error);
-        else failpointThen('afterCommit', durable);
+        else failpointWithCallback('afterCommit', durable);
       });
     });
     try {
       checkpoints.maybeBegin(commit);
-      const full = tail.end >= options.segmentBytes && !onlyImage && (!housekeeping.isResting || tail.end >= segmentBytesLimit);
+      const full = tail.end >= options.segmentBytes && !onlyImage && (!housekeeping.isBackingOff || tail.end >= segmentBytesLimit);
       if ((this.leaveTail || full) && !this.#tailUnsynced) this.roll();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -322,12 +322,12 @@ export class Commits {
     }
   }
 
-  #durable(commit: CommitState, image: number, sealing: LogFile | undefined, waiting: readonly (() => void)[]): void {
+  #durable(commit: CommitRecord, image: number, sealing: LogSegmentFile | undefined, waiting: readonly (() => void)[]): void {
     const { readers, state, log, options, checkpoints, rewrites } = this.#parts;
     if (sealing !== undefined) log.finished(sealing, readers);
     this.#inFlight = false;
     this.#bytesInFlight = 0;
-    this.tellCaughtUp();
+    this.notifyCaughtUp();
     state.durableCommit = commit.number;
     state.durableIndex = commit.consistentIndex;
     state.imageDurable = image;
@@ -337,18 +337,18 @@ export class Commits {
     if (this.#parts.isDisposed) return;
     log.pruneChunks(Math.min(recentBytesMax, options.cacheBytes / 8));
     checkpoints.resume();
-    if (this.#waiting.length > 0 || this.#changes >= options.batchOps || this.#bytesSince >= batchBytesMax) this.defer();
+    if (this.#waiting.length > 0 || this.#changes >= options.batchOps || this.#bytesSince >= commitBatchBytesMax) this.defer();
     else if (this.#isDue && this.#timer === undefined) this.#armTimer();
     rewrites.maybeBegin();
   }
 
   /** Appends a commit record to everything that was appended before. */
-  encode(): CommitState {
+  encode(): CommitRecord {
     const { log, state, checkpoints } = this.#parts;
     this.#flushKills();
     this.#appendImage();
     state.size.commit();
-    const commit: CommitState = {
+    const commit: CommitRecord = {
       number: state.commitNumber + 1,
       at: log.end,
       before: state.commitEnd,
@@ -362,7 +362,7 @@ export class Commits {
       bucketBytes: state.size.buckets,
       imageSegment: state.imageSegment,
     };
-    const record = encodeCommit(commit);
+    const record = encodeCommitRecord(commit);
     log.appendRecord(record);
     checkpoints.bytesSince += this.#bytesSince + record.length;
     state.commitNumber = commit.number;
@@ -374,7 +374,7 @@ export class Commits {
     return commit;
   }
 
-  take(): Outgoing {
+  take(): PendingLogWrites {
     const ops = this.#sealingWrites;
     this.#sealingWrites = [];
     const sealing = this.#sealing;
@@ -383,9 +383,9 @@ export class Commits {
   }
 
   /** @returns the chunks that `ops` write; they must be notified when that is done */
-  #takeWrites(ops: DiskOp[]): Chunk[] {
+  #takeWrites(ops: DiskOp[]): LogChunk[] {
     this.#bytesUnsubmitted = 0;
-    const chunks: Chunk[] = [];
+    const chunks: LogChunk[] = [];
     for (const c of this.#parts.log.chunks) {
       if (c.submitted === c.used) continue;
       ops.push({ kind: 'write', file: c.file.file, bytes: c.bytes.subarray(c.submitted, c.used), position: c.base + c.submitted });
@@ -415,11 +415,11 @@ export class Commits {
       generation: 0,
       before: state.commitEnd,
       commitsBefore: state.commitNumber,
-      deadAsOf: logStart,
+      deadAsOf: logStartPosition,
     };
-    let tail: LogFile;
+    let tail: LogSegmentFile;
     try {
-      tail = LogFile.create(disk, dir, header);
+      tail = LogSegmentFile.create(disk, dir, header);
     } catch (error) {
       if (!(error instanceof DiskError) || isBuild || old.end >= segmentBytesLimit) throw error;
       this.leaveError = error;
@@ -432,16 +432,16 @@ export class Commits {
     this.#sealingWrites.push({ kind: 'write', file: old.file, bytes: footer, position: old.end }, { kind: 'sync', file: old.file });
     this.#sealing = old;
     log.addTail(tail);
-    log.appendRecord(encodeHeader(header));
+    log.appendRecord(encodeSegmentHeader(header));
     this.#syncDir = true;
     // An image that is larger than a segment continues in the next one. If it began again with each
     // segment, it would never be complete.
-    if (!this.#image.isUnderWay) this.beginImage();
+    if (!this.#image.isInProgress) this.beginImage();
   }
 
   beginImage(): void {
     this.#image.begin(this.#parts.log.tail.last);
-    this.#armUnlessOver();
+    this.#armUnlessClosed();
   }
 
   /** Writes the next slice of the image, if one is being written. */
@@ -455,7 +455,7 @@ export class Commits {
 
   /** Writes the rest of the image. */
   finishImage(): void {
-    while (this.#image.isUnderWay) this.#appendImage();
+    while (this.#image.isInProgress) this.#appendImage();
   }
 
   cancel(): void {

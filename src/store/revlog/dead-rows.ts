@@ -1,47 +1,47 @@
 /** Knows which rows of the log are dead, and which segments are damaged. */
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
-import { CorruptError } from '../backend.ts';
+import { StoreCorruptError } from '../backend.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
-import type { LogFile } from './log-file.ts';
-import type { LogStore } from './log-store.ts';
-import { isPlaceOf } from './salvage.ts';
-import { UnplacedDead } from './unplaced-dead.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { SegmentStore } from './log-store.ts';
+import { corruptRecordMatchesRow } from './salvage.ts';
+import { UnmarkedDeadRows } from './unplaced-dead.ts';
 
-export class DeadRows {
-  readonly #log: LogStore;
+export class DeadRowTracker {
+  readonly #log: SegmentStore;
   readonly #report: Log;
   /**
    * Segments in which a rewrite or a kill found damage, with its offset. They stay as they are, so
    * that their intact rows can still be read. The offset is undefined if no row is known to begin there.
    */
-  readonly #damaged = new Map<string, number | undefined>();
+  readonly #corrupt = new Map<string, number | undefined>();
 
-  constructor(log: LogStore, report: Log) {
+  constructor(log: SegmentStore, report: Log) {
     this.#log = log;
     this.#report = report;
   }
 
-  isDamaged(file: LogFile): boolean {
-    return this.#damaged.has(file.path);
+  isDamaged(file: LogSegmentFile): boolean {
+    return this.#corrupt.has(file.path);
   }
 
   /** The segment is not rewritten until the damaged row is repaired or dead. */
-  markDamaged({ path, offset }: CorruptError): void {
-    this.#damaged.set(path, offset);
+  markCorrupt({ path, offset }: StoreCorruptError): void {
+    this.#corrupt.set(path, offset);
   }
 
   /**
    * The segment may be rewritten again. If there is more damage in it, the next rewrite finds that.
    */
   markRepaired(path: string): void {
-    this.#damaged.delete(path);
+    this.#corrupt.delete(path);
   }
 
   /** Lets rewrites try all damaged segments again, since a read error may have gone away. @returns their paths */
-  forgetDamage(): Set<string> {
-    const paths = new Set(this.#damaged.keys());
-    this.#damaged.clear();
+  clearCorruptMarks(): Set<string> {
+    const paths = new Set(this.#corrupt.keys());
+    this.#corrupt.clear();
     return paths;
   }
 
@@ -54,15 +54,15 @@ export class DeadRows {
       try {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
-        const damaged = this.leaveDamaged(error).offset;
+        const damaged = this.skipCorruptRow(error).offset;
         // A mark on another row would hide that one if it can be read again.
-        offset = isPlaceOf((from, to) => this.#log.readStretch(file, from, to), damaged, file.end, v) ? damaged : undefined;
+        offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), damaged, file.end, v) ? damaged : undefined;
       }
     }
     if (offset !== undefined) {
       this.#log.markDead(file, offset, v.size);
-      if (this.#damaged.get(file.path) === offset) this.#damaged.delete(file.path);
-    } else if ((file.unplacedDead ??= new UnplacedDead()).add(v.main, v.sub)) file.deadBytes += v.size;
+      if (this.#corrupt.get(file.path) === offset) this.#corrupt.delete(file.path);
+    } else if ((file.unplacedDead ??= new UnmarkedDeadRows()).add(v.main, v.sub)) file.deadBytes += v.size;
     this.#log.killsSince?.push(v.main, v.sub);
   }
 
@@ -71,13 +71,13 @@ export class DeadRows {
    * continues. If the row cannot be recognised, its segment is not rewritten for now.
    * @returns the error, which has the row's key if that can still be read
    */
-  leaveDamaged(error: unknown): CorruptError {
-    if (!(error instanceof CorruptError)) throw error;
+  skipCorruptRow(error: unknown): StoreCorruptError {
+    if (!(error instanceof StoreCorruptError)) throw error;
     const fields = { path: error.path, offset: error.offset, error: error.message };
     if (error.key !== undefined) this.#report.warn('a row that is no longer needed is damaged: check the disk', fields);
     else {
-      if (!this.#damaged.has(error.path)) this.#report.error('a log segment is damaged; it is not rewritten', fields);
-      this.#damaged.set(error.path, undefined);
+      if (!this.#corrupt.has(error.path)) this.#report.error('a log segment is damaged; it is not rewritten', fields);
+      this.#corrupt.set(error.path, undefined);
     }
     return error;
   }

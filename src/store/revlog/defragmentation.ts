@@ -1,21 +1,21 @@
 /** Rewrites every segment that has dead rows, on request. The member serves meanwhile. */
-import { failpoint, failpointPassed } from '../../base/failpoint.ts';
-import type { StoreParts } from './store-parts.ts';
+import { failpoint, awaitFailpoint } from '../../base/failpoint.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 export class Defragmentation {
-  readonly #parts: StoreParts;
+  readonly #parts: StoreComponents;
   #running: Promise<void> | undefined;
   /** Resolves the promise of the waiting callers. */
-  #over: () => void = () => undefined;
+  #resolveEnded: () => void = () => undefined;
 
-  constructor(parts: StoreParts) {
+  constructor(parts: StoreComponents) {
     this.#parts = parts;
   }
 
   /** Resolves when the freed space is given back. Several callers share one defragmentation. */
   run(): Promise<void> {
     this.#running ??= new Promise<void>((resolve, reject) => {
-      this.#over = resolve;
+      this.#resolveEnded = resolve;
       this.#run().then(resolve, reject);
     }).finally(() => {
       this.#running = undefined;
@@ -30,7 +30,7 @@ export class Defragmentation {
   }
 
   giveUp(): void {
-    this.#over();
+    this.#resolveEnded();
   }
 
   async #run(): Promise<void> {
@@ -40,7 +40,7 @@ export class Defragmentation {
       const text = failpoint(point);
       if (text !== undefined) throw new Error(text);
     }
-    await failpointPassed('defragBeforeCopy');
+    await awaitFailpoint('defragBeforeCopy');
     if (this.#parts.isDisposed) return;
     await rewrites.ended;
     if (log.tail.deadBytes > 0) {
@@ -49,10 +49,10 @@ export class Defragmentation {
       if (commits.leaveError !== undefined) throw commits.leaveError;
     }
     // Older segments may drop their image only when that of the new segment is complete.
-    while (commits.isImageUnderWay) await commits.committed();
+    while (commits.isImageInProgress) await commits.committed();
     await commits.committed();
     await rewrites.rewriteEverything();
-    await failpointPassed('defragBeforeRename');
+    await awaitFailpoint('defragBeforeRename');
     if (this.#parts.isDisposed) return;
     state.size.defragment();
     commits.noteState();

@@ -52,7 +52,7 @@
  * image are ever rewritten; that drops changes, images and commits.
  *
  * How to introduce a later format: three things never change, so that each program can recognise a
- * later format (`laterVersion`) and refuse it before it changes anything. These are the names of
+ * later format (`newerFormatVersion`) and refuse it before it changes anything. These are the names of
  * segments, the first 12 bytes of a record, and that a segment begins with a record that contains
  * "TSREVLOG" and the version. Version N + 1 is for a change that would mislead a program of version
  * N: a new record type, a new meaning, a tenth small bucket (a commit has space for nine). A
@@ -64,17 +64,17 @@ import { crc32c } from '../../base/crc32c.ts';
 import type { ConfState } from '../../raft/types.ts';
 import { ConfStateCodec } from '../../api/gen/raftpb.ts';
 
-export const formatVersion = 1;
-export const recordHeader = 12;
-export const rowMin = 32;
-export const recordType = { put: 1, tombstone: 2, commit: 3, kills: 4, change: 5, image: 6, footer: 7, header: 8, trailer: 9 } as const;
-export const recordTypeMax = 9;
+export const revlogFormatVersion = 1;
+export const recordHeaderBytes = 12;
+export const rowRecordBytesMin = 32;
+export const revlogRecordType = { put: 1, tombstone: 2, commit: 3, kills: 4, change: 5, image: 6, footer: 7, header: 8, trailer: 9 } as const;
+export const revlogRecordTypeMax = 9;
 export const revisionKeyBytes = 17;
 export const bucketCount = 9;
-export const killBytes = 10;
+export const killEntryBytes = 10;
 
 const none = 0xffffffff;
-export const commitMagic = Buffer.from('TSCOMMIT', 'latin1');
+export const commitRecordMagic = Buffer.from('TSCOMMIT', 'latin1');
 const headerMagic = 'TSREVLOG';
 const trailerMagic = 'TSSEALED';
 
@@ -84,12 +84,12 @@ export interface LogPosition {
   readonly offset: number;
 }
 
-export function comparePositions(a: LogPosition, b: LogPosition): number {
+export function compareLogPositions(a: LogPosition, b: LogPosition): number {
   return a.segment !== b.segment ? a.segment - b.segment : a.offset - b.offset;
 }
 
 /** The state that a commit record stores, besides making the records before it durable. */
-export interface CommitState {
+export interface CommitRecord {
   readonly number: number;
   /** Start of the commit record. */
   readonly at: LogPosition;
@@ -125,11 +125,11 @@ export interface SegmentTrailer {
   readonly rowBytes: number;
 }
 
-export const headerRecordBytes = recordHeader + 8 + 4 * 4 + 8 + 8 + 8;
-export const trailerRecordBytes = recordHeader + 8 + 4 + 12 + 12 + 8 + 8;
+export const headerRecordBytes = recordHeaderBytes + 8 + 4 * 4 + 8 + 8 + 8;
+export const trailerRecordBytes = recordHeaderBytes + 8 + 4 + 12 + 12 + 8 + 8;
 
 /** Writes checksum, length and type of the record at `b[at]`. */
-export function sealRecord(b: Buffer, at: number, length: number, type: number, padding = 0): void {
+export function writeRecordHeader(b: Buffer, at: number, length: number, type: number, padding = 0): void {
   b.writeUInt32LE(length, at + 4);
   b[at + 8] = type;
   b[at + 9] = padding;
@@ -139,20 +139,20 @@ export function sealRecord(b: Buffer, at: number, length: number, type: number, 
 }
 
 /** Whether the record at `at` is complete in `b` before `end`, and its checksum is right. */
-export function recordIsSound(b: Buffer, at: number, end: number): boolean {
-  if (at + recordHeader > end) return false;
+export function isRecordIntact(b: Buffer, at: number, end: number): boolean {
+  if (at + recordHeaderBytes > end) return false;
   const length = b.readUInt32LE(at + 4);
-  if (length < recordHeader || at + length > end) return false;
+  if (length < recordHeaderBytes || at + length > end) return false;
   const type = b[at + 8] as number;
-  return type > 0 && type <= recordTypeMax && crc32c(0, b, at + 4, at + length) === b.readUInt32LE(at);
+  return type > 0 && type <= revlogRecordTypeMax && crc32c(0, b, at + 4, at + length) === b.readUInt32LE(at);
 }
 
 export function rowRecordBytes(tombstone: boolean, kvBytes: number): number {
-  return Math.max(rowMin, recordHeader + revisionKeyBytes + (tombstone ? 1 : 0) + kvBytes);
+  return Math.max(rowRecordBytesMin, recordHeaderBytes + revisionKeyBytes + (tombstone ? 1 : 0) + kvBytes);
 }
 
-export function encodeRow(b: Buffer, at: number, length: number, main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
-  let o = at + recordHeader;
+export function encodeRowRecord(b: Buffer, at: number, length: number, main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
+  let o = at + recordHeaderBytes;
   b.writeUInt32BE(Math.floor(main / 4294967296), o);
   b.writeUInt32BE(main % 4294967296, o + 4);
   b[o + 8] = 0x5f;
@@ -163,17 +163,17 @@ export function encodeRow(b: Buffer, at: number, length: number, main: number, s
   b.set(kv, o);
   const padding = at + length - o - kv.length;
   if (padding > 0) b.fill(0, at + length - padding, at + length);
-  sealRecord(b, at, length, tombstone ? recordType.tombstone : recordType.put, padding);
+  writeRecordHeader(b, at, length, tombstone ? revlogRecordType.tombstone : revlogRecordType.put, padding);
 }
 
-export function isRow(type: number): boolean {
-  return type === recordType.put || type === recordType.tombstone;
+export function isRowRecordType(type: number): boolean {
+  return type === revlogRecordType.put || type === revlogRecordType.tombstone;
 }
-export function rowMain(b: Buffer, at: number): number {
-  return b.readUInt32BE(at + recordHeader) * 4294967296 + b.readUInt32BE(at + recordHeader + 4);
+export function rowMainRevision(b: Buffer, at: number): number {
+  return b.readUInt32BE(at + recordHeaderBytes) * 4294967296 + b.readUInt32BE(at + recordHeaderBytes + 4);
 }
-export function rowSub(b: Buffer, at: number): number {
-  return b.readUInt32BE(at + recordHeader + 13);
+export function rowSubRevision(b: Buffer, at: number): number {
+  return b.readUInt32BE(at + recordHeaderBytes + 13);
 }
 /** The `mvccpb.KeyValue` bytes of a row, as a view. */
 export function rowValue(b: Buffer, at: number): Buffer {
@@ -181,18 +181,18 @@ export function rowValue(b: Buffer, at: number): Buffer {
 }
 
 export function rowValueStart(b: Buffer, at: number): number {
-  return at + recordHeader + revisionKeyBytes + (b[at + 8] === recordType.tombstone ? 1 : 0);
+  return at + recordHeaderBytes + revisionKeyBytes + (b[at + 8] === revlogRecordType.tombstone ? 1 : 0);
 }
 
 export function rowValueEnd(b: Buffer, at: number): number {
   return at + b.readUInt32LE(at + 4) - (b[at + 9] as number);
 }
 
-export function encodeCommit(state: CommitState): Buffer {
+export function encodeCommitRecord(state: CommitRecord): Buffer {
   const conf = state.confState === undefined ? undefined : ConfStateCodec.encode(state.confState);
-  const length = recordHeader + 8 + 8 + 16 + 6 * 8 + bucketCount * 8 + 8 + (conf?.length ?? 0);
+  const length = recordHeaderBytes + 8 + 8 + 16 + 6 * 8 + bucketCount * 8 + 8 + (conf?.length ?? 0);
   const b = Buffer.alloc(length);
-  let o = commitMagic.copy(b, recordHeader) + recordHeader;
+  let o = commitRecordMagic.copy(b, recordHeaderBytes) + recordHeaderBytes;
   o = b.writeDoubleLE(state.number, o);
   o = b.writeUInt32LE(state.at.segment, o);
   o = b.writeUInt32LE(state.at.offset, o);
@@ -208,7 +208,7 @@ export function encodeCommit(state: CommitState): Buffer {
   o = b.writeUInt32LE(state.imageSegment, o);
   o = b.writeUInt32LE(conf === undefined ? none : conf.length, o);
   if (conf !== undefined) b.set(conf, o);
-  sealRecord(b, 0, length, recordType.commit);
+  writeRecordHeader(b, 0, length, revlogRecordType.commit);
   return b;
 }
 
@@ -216,15 +216,15 @@ export function encodeCommit(state: CommitState): Buffer {
  * @returns undefined if the body is not a commit. A right checksum does not prove that it is one,
  * since a value may contain bytes that look like a record
  */
-export function decodeCommit(b: Buffer, at: number): CommitState | undefined {
+export function decodeCommitRecord(b: Buffer, at: number): CommitRecord | undefined {
   const length = b.readUInt32LE(at + 4);
   if (
-    b[at + 8] !== recordType.commit ||
-    length < recordHeader + 160 ||
-    b.compare(commitMagic, 0, 8, at + recordHeader, at + recordHeader + 8) !== 0
+    b[at + 8] !== revlogRecordType.commit ||
+    length < recordHeaderBytes + 160 ||
+    b.compare(commitRecordMagic, 0, 8, at + recordHeaderBytes, at + recordHeaderBytes + 8) !== 0
   )
     return undefined;
-  let o = at + recordHeader + 8;
+  let o = at + recordHeaderBytes + 8;
   const f64 = (): number => {
     o += 8;
     return b.readDoubleLE(o - 8);
@@ -263,10 +263,10 @@ export function decodeCommit(b: Buffer, at: number): CommitState | undefined {
   };
 }
 
-export function encodeHeader(h: SegmentHeader): Buffer {
+export function encodeSegmentHeader(h: SegmentHeader): Buffer {
   const b = Buffer.alloc(headerRecordBytes);
-  let o = recordHeader + b.latin1Write(headerMagic, recordHeader);
-  o = b.writeUInt32LE(formatVersion, o);
+  let o = recordHeaderBytes + b.latin1Write(headerMagic, recordHeaderBytes);
+  o = b.writeUInt32LE(revlogFormatVersion, o);
   o = b.writeUInt32LE(h.first, o);
   o = b.writeUInt32LE(h.last, o);
   o = b.writeUInt32LE(h.generation, o);
@@ -275,7 +275,7 @@ export function encodeHeader(h: SegmentHeader): Buffer {
   o = b.writeDoubleLE(h.commitsBefore, o);
   o = b.writeUInt32LE(h.deadAsOf.segment, o);
   b.writeUInt32LE(h.deadAsOf.offset, o);
-  sealRecord(b, 0, b.length, recordType.header);
+  writeRecordHeader(b, 0, b.length, revlogRecordType.header);
   return b;
 }
 
@@ -284,24 +284,24 @@ export function encodeHeader(h: SegmentHeader): Buffer {
  * matter here, since a later format may use others. But if the checksum is right with one of the
  * known version numbers instead, the record is a damaged one of a known format.
  */
-export function laterVersion(b: Buffer): number | undefined {
-  if (b.length !== headerRecordBytes || b.latin1Slice(recordHeader, recordHeader + 8) !== headerMagic) return undefined;
-  const version = b.readUInt32LE(recordHeader + 8);
-  if (version <= formatVersion) return undefined;
+export function newerFormatVersion(b: Buffer): number | undefined {
+  if (b.length !== headerRecordBytes || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic) return undefined;
+  const version = b.readUInt32LE(recordHeaderBytes + 8);
+  if (version <= revlogFormatVersion) return undefined;
   const copy = Buffer.from(b);
-  for (let known = 1; known <= formatVersion; known++) {
-    copy.writeUInt32LE(known, recordHeader + 8);
-    if (recordIsSound(copy, 0, copy.length)) return undefined;
+  for (let known = 1; known <= revlogFormatVersion; known++) {
+    copy.writeUInt32LE(known, recordHeaderBytes + 8);
+    if (isRecordIntact(copy, 0, copy.length)) return undefined;
   }
   return version;
 }
 
 /** Undefined if the record is not a header in this format. */
-export function decodeHeader(b: Buffer): SegmentHeader | undefined {
-  if (!recordIsSound(b, 0, b.length) || b[8] !== recordType.header || b.latin1Slice(recordHeader, recordHeader + 8) !== headerMagic)
+export function decodeSegmentHeader(b: Buffer): SegmentHeader | undefined {
+  if (!isRecordIntact(b, 0, b.length) || b[8] !== revlogRecordType.header || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic)
     return undefined;
-  const o = recordHeader + 8;
-  if (b.readUInt32LE(o) !== formatVersion) return undefined;
+  const o = recordHeaderBytes + 8;
+  if (b.readUInt32LE(o) !== revlogFormatVersion) return undefined;
   return {
     first: b.readUInt32LE(o + 4),
     last: b.readUInt32LE(o + 8),
@@ -312,9 +312,9 @@ export function decodeHeader(b: Buffer): SegmentHeader | undefined {
   };
 }
 
-export function encodeTrailer(t: SegmentTrailer): Buffer {
+export function encodeSegmentTrailer(t: SegmentTrailer): Buffer {
   const b = Buffer.alloc(trailerRecordBytes);
-  let o = recordHeader + b.latin1Write(trailerMagic, recordHeader);
+  let o = recordHeaderBytes + b.latin1Write(trailerMagic, recordHeaderBytes);
   o = b.writeUInt32LE(t.footer, o);
   o = b.writeDoubleLE(t.firstMain, o);
   o = b.writeUInt32LE(t.firstSub, o);
@@ -322,15 +322,15 @@ export function encodeTrailer(t: SegmentTrailer): Buffer {
   o = b.writeUInt32LE(t.lastSub, o);
   o = b.writeDoubleLE(t.rows, o);
   b.writeDoubleLE(t.rowBytes, o);
-  sealRecord(b, 0, b.length, recordType.trailer);
+  writeRecordHeader(b, 0, b.length, revlogRecordType.trailer);
   return b;
 }
 
 /** Decodes the last `trailerRecordBytes` of a file. */
-export function decodeTrailer(b: Buffer): SegmentTrailer | undefined {
-  if (b.length !== trailerRecordBytes || !recordIsSound(b, 0, b.length) || b[8] !== recordType.trailer) return undefined;
-  if (b.latin1Slice(recordHeader, recordHeader + 8) !== trailerMagic) return undefined;
-  const o = recordHeader + 8;
+export function decodeSegmentTrailer(b: Buffer): SegmentTrailer | undefined {
+  if (b.length !== trailerRecordBytes || !isRecordIntact(b, 0, b.length) || b[8] !== revlogRecordType.trailer) return undefined;
+  if (b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== trailerMagic) return undefined;
+  const o = recordHeaderBytes + 8;
   return {
     footer: b.readUInt32LE(o),
     firstMain: b.readDoubleLE(o + 4),
@@ -342,26 +342,26 @@ export function decodeTrailer(b: Buffer): SegmentTrailer | undefined {
   };
 }
 
-export function encodeChange(bucket: number, key: Uint8Array, value: Uint8Array | undefined): Buffer {
-  const length = recordHeader + 6 + key.length + (value?.length ?? 0);
+export function encodeBucketChange(bucket: number, key: Uint8Array, value: Uint8Array | undefined): Buffer {
+  const length = recordHeaderBytes + 6 + key.length + (value?.length ?? 0);
   const b = Buffer.allocUnsafe(length);
-  b[recordHeader] = bucket;
-  b[recordHeader + 1] = value === undefined ? 0 : 1;
-  b.writeUInt32LE(key.length, recordHeader + 2);
-  b.set(key, recordHeader + 6);
-  if (value !== undefined) b.set(value, recordHeader + 6 + key.length);
-  sealRecord(b, 0, length, recordType.change);
+  b[recordHeaderBytes] = bucket;
+  b[recordHeaderBytes + 1] = value === undefined ? 0 : 1;
+  b.writeUInt32LE(key.length, recordHeaderBytes + 2);
+  b.set(key, recordHeaderBytes + 6);
+  if (value !== undefined) b.set(value, recordHeaderBytes + 6 + key.length);
+  writeRecordHeader(b, 0, length, revlogRecordType.change);
   return b;
 }
 
-export function decodeChange(b: Buffer, at: number): { bucket: number; key: Buffer; value: Buffer | undefined } {
+export function decodeBucketChange(b: Buffer, at: number): { bucket: number; key: Buffer; value: Buffer | undefined } {
   const end = at + b.readUInt32LE(at + 4);
-  const o = at + recordHeader;
+  const o = at + recordHeaderBytes;
   const keyEnd = o + 6 + b.readUInt32LE(o + 2);
   return { bucket: b[o] as number, key: b.subarray(o + 6, keyEnd), value: b[o + 1] === 1 ? b.subarray(keyEnd, end) : undefined };
 }
 
-export interface BucketImage {
+export interface BucketImageRecord {
   readonly first: boolean;
   readonly last: boolean;
   readonly from: Uint8Array;
@@ -369,11 +369,11 @@ export interface BucketImage {
   readonly entries: readonly [Uint8Array, Uint8Array][];
 }
 
-export function encodeImage(image: BucketImage): Buffer {
-  let length = recordHeader + 1 + 4 + image.from.length + 4 + (image.to?.length ?? 0) + 4;
+export function encodeBucketImage(image: BucketImageRecord): Buffer {
+  let length = recordHeaderBytes + 1 + 4 + image.from.length + 4 + (image.to?.length ?? 0) + 4;
   for (const [k, v] of image.entries) length += 8 + k.length + v.length;
   const b = Buffer.allocUnsafe(length);
-  let o = recordHeader;
+  let o = recordHeaderBytes;
   b[o++] = (image.first ? 1 : 0) | (image.last ? 2 : 0);
   o = b.writeUInt32LE(image.from.length, o);
   b.set(image.from, o);
@@ -390,12 +390,12 @@ export function encodeImage(image: BucketImage): Buffer {
     b.set(v, o + k.length);
     o += k.length + v.length;
   }
-  sealRecord(b, 0, length, recordType.image);
+  writeRecordHeader(b, 0, length, revlogRecordType.image);
   return b;
 }
 
-export function decodeImage(b: Buffer, at: number): BucketImage {
-  let o = at + recordHeader;
+export function decodeBucketImage(b: Buffer, at: number): BucketImageRecord {
+  let o = at + recordHeaderBytes;
   const flags = b[o++] as number;
   const bytes = (n: number): Buffer => {
     o += n;
@@ -417,28 +417,28 @@ export function decodeImage(b: Buffer, at: number): BucketImage {
   return { first: (flags & 1) !== 0, last: (flags & 2) !== 0, from, to, entries };
 }
 
-export function encodeKills(kills: Buffer, bytes: number): Buffer {
-  const length = recordHeader + 4 + bytes;
+export function encodeKillRecord(kills: Buffer, bytes: number): Buffer {
+  const length = recordHeaderBytes + 4 + bytes;
   const b = Buffer.allocUnsafe(length);
-  b.writeUInt32LE(bytes / killBytes, recordHeader);
-  kills.copy(b, recordHeader + 4, 0, bytes);
-  sealRecord(b, 0, length, recordType.kills);
+  b.writeUInt32LE(bytes / killEntryBytes, recordHeaderBytes);
+  kills.copy(b, recordHeaderBytes + 4, 0, bytes);
+  writeRecordHeader(b, 0, length, revlogRecordType.kills);
   return b;
 }
 
-export function writeKill(b: Buffer, at: number, main: number, sub: number): void {
+export function writeKillEntry(b: Buffer, at: number, main: number, sub: number): void {
   b.writeUInt32LE(main % 4294967296, at);
   b.writeUInt16LE(Math.floor(main / 4294967296), at + 4);
   b.writeUInt32LE(sub, at + 6);
 }
 
-export function eachKill(b: Buffer, at: number, each: (main: number, sub: number) => void): void {
-  let o = at + recordHeader + 4;
-  for (let n = b.readUInt32LE(at + recordHeader); n > 0; n--, o += killBytes)
+export function forEachKilledRevision(b: Buffer, at: number, each: (main: number, sub: number) => void): void {
+  let o = at + recordHeaderBytes + 4;
+  for (let n = b.readUInt32LE(at + recordHeaderBytes); n > 0; n--, o += killEntryBytes)
     each(b.readUInt16LE(o + 4) * 4294967296 + b.readUInt32LE(o), b.readUInt32LE(o + 6));
 }
 
-export function segmentName(first: number, last: number, generation: number): string {
+export function formatSegmentName(first: number, last: number, generation: number): string {
   return `${hex(first, 9)}-${hex(last, 9)}-${hex(generation, 4)}.seg`;
 }
 
@@ -495,7 +495,7 @@ export class KeyValueReader {
 }
 
 /** Reads the same fields of a whole message. The key is a view. */
-export function keyValueFields(kv: Uint8Array): KeyValueFields {
+export function readKeyValueFields(kv: Uint8Array): KeyValueFields {
   const fields = new KeyValueReader();
   fields.read(kv, 0, kv.length);
   const { lease, createRevision, version } = fields;

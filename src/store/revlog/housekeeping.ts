@@ -5,24 +5,24 @@
  */
 import type { Timer } from '../../base/clock.ts';
 import type { DiskError, DiskThread } from '../../base/disk.ts';
-import type { LogFile } from './log-file.ts';
-import type { StoreParts } from './store-parts.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /** Pause after a failure, before the next attempt. */
 const pauseMs = 30 * 1000;
 /** Interval between two log lines about the same failure. */
-const tellAgainMs = 10 * 60 * 1000;
+const logIntervalMs = 10 * 60 * 1000;
 
-export class Housekeeping {
-  readonly #parts: StoreParts;
+export class DiskHousekeeping {
+  readonly #parts: StoreComponents;
   #thread: DiskThread | undefined;
   #pause: Timer | undefined;
   /** Time of the last log line about each failure. */
-  readonly #told = new Map<string, number>();
+  readonly #loggedAtMs = new Map<string, number>();
   /** Files that the disk refused to remove. */
   readonly #unremoved: string[] = [];
 
-  constructor(parts: StoreParts) {
+  constructor(parts: StoreComponents) {
     this.#parts = parts;
   }
 
@@ -36,7 +36,7 @@ export class Housekeeping {
     return this.#thread?.pending ?? 0;
   }
 
-  get isResting(): boolean {
+  get isBackingOff(): boolean {
     return this.#pause !== undefined;
   }
 
@@ -45,8 +45,8 @@ export class Housekeeping {
     if (failure !== undefined || isDisposed) return;
     if (error.op === 'thread') return fail(error);
     const now = clock.mono();
-    if (now - (this.#told.get(what) ?? -Infinity) >= tellAgainMs) {
-      this.#told.set(what, now);
+    if (now - (this.#loggedAtMs.get(what) ?? -Infinity) >= logIntervalMs) {
+      this.#loggedAtMs.set(what, now);
       options.log.warn(what, { path: error.path, op: error.op, code: error.code, 'retry-every': `${pauseMs / 1000}s` });
     }
     this.#pause ??= clock.after(pauseMs, () => {
@@ -76,7 +76,7 @@ export class Housekeeping {
   }
 
   /** Removes a replaced segment that no reader uses any more. */
-  removeFile({ file, path }: LogFile): void {
+  removeFile({ file, path }: LogSegmentFile): void {
     // Close the file here, so that the removal on the thread frees its blocks, which takes
     // milliseconds.
     file.close();

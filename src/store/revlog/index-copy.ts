@@ -6,25 +6,25 @@ import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { StoreFile } from '../backend.ts';
-import { pageBytes } from '../index/page-format.ts';
-import type { PageStore } from '../index/page-store.ts';
+import { indexPageBytes } from '../index/page-format.ts';
+import type { IndexPageStore } from '../index/page-store.ts';
 import { tryUnlink } from '../files.ts';
-import { checkpointName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
+import { checkpointFileName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
 import { parseSegmentName } from './format.ts';
-import { blockPages, holdCheckpoint, isSoundBlock, pagesBySlot, usedSlots } from './held-checkpoint.ts';
+import { pagesPerReadBlock, pinCheckpoint, isPageBlockIntact, mapSlotsToPages, usedSlotCount } from './held-checkpoint.ts';
 
 /**
  * Holds the checkpoint until both files are released. Returns none if there is no checkpoint that
  * can be used: the other member then builds its index from the segments.
  */
-export function indexFiles(disk: Disk, dir: string, pages: PageStore): readonly StoreFile[] {
-  const held = holdCheckpoint(disk, dir, pages);
+export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): readonly StoreFile[] {
+  const held = pinCheckpoint(disk, dir, pages);
   if (held === undefined) return [];
   const { state, table, descriptor, descriptorBytes, pagesFile } = held;
   const { layout } = table;
   return [
-    new IndexFile({ name: checkpointName, file: descriptor, bytes: descriptorBytes, layout }),
-    new IndexFile({ name: state.pagesName, file: pagesFile, bytes: usedSlots(table) * pageBytes, layout, unpin: () => pages.unpin() }),
+    new PinnedIndexFile({ name: checkpointFileName, file: descriptor, bytes: descriptorBytes, layout }),
+    new PinnedIndexFile({ name: state.pagesName, file: pagesFile, bytes: usedSlotCount(table) * indexPageBytes, layout, unpin: () => pages.unpin() }),
   ];
 }
 
@@ -32,35 +32,35 @@ export function indexFiles(disk: Disk, dir: string, pages: PageStore): readonly 
  * Removes a received index if a page of it is damaged. Otherwise the member would find that out
  * while it serves, and stop. Takes a second for two gigabytes.
  */
-export function removeDamagedIndex(disk: Disk, dir: string): void {
+export function removeCorruptIndex(disk: Disk, dir: string): void {
   const { loaded } = loadCheckpoint(disk, dir);
   if (loaded === undefined) return;
   const check = checkIndex(disk, dir, loaded);
   let step = check.next();
   while (step.done !== true) step = check.next();
-  if (!step.value) tryUnlink(disk, `${dir}/${checkpointName}`);
+  if (!step.value) tryUnlink(disk, `${dir}/${checkpointFileName}`);
 }
 
 /** Largest index that the event loop checks, 1 MiB a turn: about 0.1 s of CPU time, as a thread needs to start and open the store. */
-const checkedPagesMax = (256 * 1024 * 1024) / pageBytes;
+const checkedPagesMax = (256 * 1024 * 1024) / indexPageBytes;
 /**
  * Largest part of the log that opening the store adds to the index on the event loop. A sender makes
- * a new checkpoint before half of it (`behindBytesMax`); the rest is for what is written meanwhile.
+ * a new checkpoint before half of it (`unindexedBytesMax`); the rest is for what is written meanwhile.
  */
-const restBytesMax = 2 * 1024 * 1024;
+const unindexedBytesMax = 2 * 1024 * 1024;
 
 /**
  * Whether a received store has an index that is sound and almost complete. Opening the store then
  * takes less time than the thread that would complete the index needs to start.
  */
-export async function isNearlyIndexed(disk: Disk, dir: string, clock: Pick<Clock, 'defer'>): Promise<boolean> {
+export async function isIndexNearlyComplete(disk: Disk, dir: string, clock: Pick<Clock, 'defer'>): Promise<boolean> {
   const { loaded } = loadCheckpoint(disk, dir);
   if (loaded === undefined || loaded.state.slotCount > checkedPagesMax) return false;
   const { segment, offset } = loaded.state.end;
   let restBytes = -offset;
   for (const name of disk.list(dir))
     if ((parseSegmentName(name)?.last ?? -1) >= segment) restBytes += disk.stat(`${dir}/${name}`)?.bytes ?? 0;
-  if (restBytes > restBytesMax) return false;
+  if (restBytes > unindexedBytesMax) return false;
   const check = checkIndex(disk, dir, loaded);
   for (let step = check.next(); ; step = check.next()) {
     if (step.done === true) return step.value;
@@ -70,15 +70,15 @@ export async function isNearlyIndexed(disk: Disk, dir: string, clock: Pick<Clock
 
 /** Reads all pages of an index, one block a step. Returns whether all are sound. */
 function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint): Generator<void, boolean> {
-  const pageIn = pagesBySlot(table);
-  const block = Buffer.allocUnsafeSlow(Math.min(blockPages, pageIn.length) * pageBytes);
+  const pageIn = mapSlotsToPages(table);
+  const block = Buffer.allocUnsafeSlow(Math.min(pagesPerReadBlock, pageIn.length) * indexPageBytes);
   let file: DiskFile | undefined;
   try {
     file = disk.open(`${dir}/${state.pagesName}`, { write: false });
-    for (let from = 0; from < pageIn.length; from += blockPages) {
-      const pages = pageIn.subarray(from, from + blockPages);
-      const bytes = file.read(block.subarray(0, pages.length * pageBytes), from * pageBytes);
-      if (!isSoundBlock(block.subarray(0, bytes), pages, table)) return false;
+    for (let from = 0; from < pageIn.length; from += pagesPerReadBlock) {
+      const pages = pageIn.subarray(from, from + pagesPerReadBlock);
+      const bytes = file.read(block.subarray(0, pages.length * indexPageBytes), from * indexPageBytes);
+      if (!isPageBlockIntact(block.subarray(0, bytes), pages, table)) return false;
       yield;
     }
     return true;
@@ -90,7 +90,7 @@ function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint
   }
 }
 
-interface IndexFileParts {
+interface PinnedIndexFileOptions {
   readonly name: string;
   readonly file: DiskFile;
   readonly bytes: number;
@@ -98,7 +98,7 @@ interface IndexFileParts {
   readonly unpin?: () => void;
 }
 
-class IndexFile implements StoreFile {
+class PinnedIndexFile implements StoreFile {
   readonly name: string;
   readonly bytesAbout: number;
   readonly indexLayout: number;
@@ -108,7 +108,7 @@ class IndexFile implements StoreFile {
   #file: DiskFile | undefined;
   #unpin: (() => void) | undefined;
 
-  constructor({ name, file, bytes, layout, unpin }: IndexFileParts) {
+  constructor({ name, file, bytes, layout, unpin }: PinnedIndexFileOptions) {
     this.name = name;
     this.bytesAbout = bytes;
     this.indexLayout = layout;

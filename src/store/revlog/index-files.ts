@@ -6,18 +6,18 @@
 import type { Disk } from '../../base/disk.ts';
 import { tryUnlink } from '../files.ts';
 import { IndexPageError } from '../index/page-format.ts';
-import { PageStore } from '../index/page-store.ts';
-import { checkpointName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
+import { IndexPageStore } from '../index/page-store.ts';
+import { checkpointFileName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
 
-export interface IndexDir {
+export interface IndexDirOptions {
   readonly disk: Disk;
   readonly dir: string;
   /** Memory for index pages. */
   readonly cacheBytes: number;
 }
 
-export interface IndexFile {
-  readonly pages: PageStore;
+export interface OpenIndexFile {
+  readonly pages: IndexPageStore;
   /** Its name in the directory. */
   readonly name: string;
 }
@@ -28,23 +28,23 @@ export interface IndexFile {
  * @throws DiskError when not even a new file can be made
  */
 export function openIndexFiles(
-  at: IndexDir,
+  at: IndexDirOptions,
   lostIndex?: string,
-): IndexFile & { readonly loaded: LoadedCheckpoint | undefined; readonly lost: string } {
+): OpenIndexFile & { readonly loaded: LoadedCheckpoint | undefined; readonly lost: string } {
   const { disk, dir, cacheBytes } = at;
-  if (lostIndex !== undefined) return { ...freshIndexFile(at), loaded: undefined, lost: lostIndex };
+  if (lostIndex !== undefined) return { ...createIndexFile(at), loaded: undefined, lost: lostIndex };
   const { loaded, why } = loadCheckpoint(disk, dir);
-  if (loaded === undefined) return { ...freshIndexFile(at), loaded, lost: why };
+  if (loaded === undefined) return { ...createIndexFile(at), loaded, lost: why };
   const name = loaded.state.pagesName;
-  let pages: PageStore | undefined;
+  let pages: IndexPageStore | undefined;
   try {
-    pages = PageStore.open({ disk, path: `${dir}/${name}`, cacheBytes, table: loaded.table });
+    pages = IndexPageStore.open({ disk, path: `${dir}/${name}`, cacheBytes, table: loaded.table });
     if (pages.isSmall) pages.readAll();
     return { pages, name, loaded, lost: '' };
   } catch (error) {
     if (!(error instanceof IndexPageError)) throw error;
     pages?.close();
-    return { ...freshIndexFile(at, name), loaded: undefined, lost: error.message };
+    return { ...createIndexFile(at, name), loaded: undefined, lost: error.message };
   }
 }
 
@@ -54,23 +54,23 @@ export function openIndexFiles(
  * durable.
  * @throws DiskError
  */
-export function freshIndexFile({ disk, dir, cacheBytes }: IndexDir, former = ''): IndexFile {
-  let newest = numberOf(former) ?? 0;
-  for (const name of disk.list(dir)) newest = Math.max(newest, numberOf(name) ?? 0);
+export function createIndexFile({ disk, dir, cacheBytes }: IndexDirOptions, former = ''): OpenIndexFile {
+  let newest = parseIndexFileNumber(former) ?? 0;
+  for (const name of disk.list(dir)) newest = Math.max(newest, parseIndexFileNumber(name) ?? 0);
   const name = `index-${(newest + 1).toString(16).padStart(8, '0')}.pages`;
-  return { pages: PageStore.create({ disk, path: `${dir}/${name}`, cacheBytes }), name };
+  return { pages: IndexPageStore.create({ disk, path: `${dir}/${name}`, cacheBytes }), name };
 }
 
 /** Removes all index files except the one in use, as far as the disk allows it. */
 export function removeStaleIndexFiles(disk: Disk, dir: string, inUse: string): void {
-  for (const name of disk.list(dir)) if (numberOf(name) !== undefined && name !== inUse) tryUnlink(disk, `${dir}/${name}`);
+  for (const name of disk.list(dir)) if (parseIndexFileNumber(name) !== undefined && name !== inUse) tryUnlink(disk, `${dir}/${name}`);
 }
 
-export function isIndexFile(name: string): boolean {
-  return name === checkpointName || numberOf(name) !== undefined;
+export function isIndexFileName(name: string): boolean {
+  return name === checkpointFileName || parseIndexFileNumber(name) !== undefined;
 }
 
-function numberOf(name: string): number | undefined {
+function parseIndexFileNumber(name: string): number | undefined {
   const m = /^index-([0-9a-f]{8})\.pages$/.exec(name);
   return m === null ? undefined : parseInt(m[1] ?? '', 16);
 }

@@ -3,50 +3,50 @@
  * Adding a key after the last one needs no search and moves no cells, and each page is written once.
  */
 import type { KeyIndex } from '../index/key-index.ts';
-import { cellFlag, inlineKeyMax, leafCellHeader, payloadBytesAt } from '../index/page-format.ts';
-import { countBytes, payloadMax, shortPayload } from '../index/version-cell.ts';
-import { cellInEntry, copyFrom, entriesOf, entryBytes, entryOf, type IndexEntry, mainOf, type RowRun, subOf } from './row-batch.ts';
-import type { RowReader } from './row-reader.ts';
-import { RowSort, type RowSortPlace, type SortedFile } from './row-sort.ts';
+import { indexCellFlag, inlineKeyBytesMax, leafCellHeaderBytes, payloadLengthOffset } from '../index/page-format.ts';
+import { versionFieldBytes, versionPayloadBytesMax, basePayloadBytes } from '../index/version-cell.ts';
+import { entryCellOffset, copyEntryBytes, allocateEntryBuffer, indexEntryBytes, decodeIndexEntry, type KeyIndexEntry, entryMainRevision, type SortedEntryRun, entrySubRevision } from './row-batch.ts';
+import type { RowRecordReader } from './row-reader.ts';
+import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from './row-sort.ts';
 
 /** Size of the cells that are added at a time: some pages. */
 const stagedBytes = 64 * 1024;
-const cellBytesMax = leafCellHeader + inlineKeyMax + payloadMax;
-const cellBytesMin = leafCellHeader + 12;
+const cellBytesMax = leafCellHeaderBytes + inlineKeyBytesMax + versionPayloadBytesMax;
+const cellBytesMin = leafCellHeaderBytes + 12;
 
 /** Decides about a row that is not needed any more. */
-export interface DeadFilter {
+export interface DeadRowFilter {
   isDead(main: number, sub: number): boolean;
   /** Called for each dead row. */
   leftOut(segment: number, offset: number, size: number): void;
 }
 
-export class IndexLoad {
+export class IndexBulkLoader {
   readonly #index: KeyIndex;
-  readonly #rows: RowSort;
+  readonly #rows: IndexEntrySorter;
   /** Cells that the index gets next. */
-  readonly #cells = entriesOf(stagedBytes + cellBytesMax);
+  readonly #cells = allocateEntryBuffer(stagedBytes + cellBytesMax);
   readonly #sizes = new Uint16Array(Math.ceil(stagedBytes / cellBytesMin) + 1);
   #staged = 0;
   #bytes = 0;
 
-  constructor(index: KeyIndex, place: RowSortPlace) {
+  constructor(index: KeyIndex, place: IndexSorterOptions) {
     this.#index = index;
-    this.#rows = new RowSort(place);
+    this.#rows = new IndexEntrySorter(place);
   }
 
   /** Adds a row, which takes effect with `finish`. Its key is copied. */
-  add(row: IndexEntry): void {
+  add(row: KeyIndexEntry): void {
     this.#rows.add(row);
   }
 
   /** The same for a row of the log. */
-  addRow(row: RowReader): void {
+  addRow(row: RowRecordReader): void {
     this.#rows.addRow(row);
   }
 
   /** Adds the rows in files that another thread has written. */
-  addSorted(files: readonly SortedFile[]): void {
+  addSorted(files: readonly SortedRunFile[]): void {
     this.#rows.addFiles(files);
   }
 
@@ -54,18 +54,18 @@ export class IndexLoad {
    * Adds all rows to the index, without the dead ones.
    * @returns their number. @throws IndexPageError, CorruptError
    */
-  finish(dead?: DeadFilter): number {
+  finish(dead?: DeadRowFilter): number {
     let count = 0;
     let isNewest = true;
     this.#rows.each((row, isSameKey) => {
       if (!isSameKey) isNewest = true;
-      if (dead?.isDead(mainOf(row.view, row.at), subOf(row.view, row.at)) === true) {
-        const { segment, offset, size } = entryOf(row);
+      if (dead?.isDead(entryMainRevision(row.view, row.at), entrySubRevision(row.view, row.at)) === true) {
+        const { segment, offset, size } = decodeIndexEntry(row);
         dead.leftOut(segment, offset, size);
         return;
       }
-      if (row.view.getUint32(row.at, true) <= inlineKeyMax) this.#stage(row, isNewest);
-      else this.#loadLong(entryOf(row), isNewest);
+      if (row.view.getUint32(row.at, true) <= inlineKeyBytesMax) this.#stage(row, isNewest);
+      else this.#loadLong(decodeIndexEntry(row), isNewest);
       isNewest = false;
       count++;
     });
@@ -73,29 +73,29 @@ export class IndexLoad {
     return count;
   }
 
-  #stage(row: RowRun, isNewest: boolean): void {
+  #stage(row: SortedEntryRun, isNewest: boolean): void {
     const { bytes, view, at } = row;
     if (this.#bytes >= stagedBytes) this.#flush();
-    const [from, to] = [at + cellInEntry, this.#bytes];
+    const [from, to] = [at + entryCellOffset, this.#bytes];
     const flags = bytes[from] as number;
-    let size = entryBytes(view, at) - cellInEntry;
+    let size = indexEntryBytes(view, at) - entryCellOffset;
     const cells = this.#cells.bytes;
-    copyFrom(row, from, this.#cells, to, size);
-    if (isNewest) cells[to] = flags | cellFlag.newest;
+    copyEntryBytes(row, from, this.#cells, to, size);
+    if (isNewest) cells[to] = flags | indexCellFlag.newest;
     else {
       // Only the newest version has its version count.
-      cells[to] = flags & ~cellFlag.counted;
-      const payloadBytes = view.getUint16(from + payloadBytesAt, true);
-      if (payloadBytes > shortPayload(flags)) {
-        cells.writeUInt16LE(payloadBytes - countBytes, to + payloadBytesAt);
-        size -= countBytes;
+      cells[to] = flags & ~indexCellFlag.counted;
+      const payloadBytes = view.getUint16(from + payloadLengthOffset, true);
+      if (payloadBytes > basePayloadBytes(flags)) {
+        cells.writeUInt16LE(payloadBytes - versionFieldBytes, to + payloadLengthOffset);
+        size -= versionFieldBytes;
       }
     }
     this.#sizes[this.#staged++] = size;
     this.#bytes += size;
   }
 
-  #loadLong({ key, main, sub, tombstone, segment, offset, size, lease, version, createRevision }: IndexEntry, isNewest: boolean): void {
+  #loadLong({ key, main, sub, tombstone, segment, offset, size, lease, version, createRevision }: KeyIndexEntry, isNewest: boolean): void {
     this.#flush();
     this.#index.load(key, main, sub, tombstone, isNewest, segment, offset, size, lease, version, createRevision);
   }

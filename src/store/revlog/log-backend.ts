@@ -13,50 +13,50 @@ import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import type { ConfState } from '../../raft/types.ts';
 import type {
-  NewRow,
+  RowToAppend,
   Backend,
   BackendOptions,
   BackendView,
   BucketName,
-  CorruptError,
-  CursorOptions,
+  StoreCorruptError,
+  VersionCursorOptions,
   KeyRange,
   NewestVersion,
-  OldRows,
+  OldRevisionScan,
   Revision,
   RowScan,
-  ScanOptions,
-  ShowValue,
+  RowScanOptions,
+  BucketValueVisitor,
   StoreFiles,
-  Version,
+  StoredVersion,
   VersionCursor,
-  VersionPlace,
+  KeyIndexPosition,
 } from '../backend.ts';
-import { bucketName, bucketNumber } from '../bucket-numbers.ts';
-import { framedBytes, type RowGather } from '../row-gather.ts';
+import { bucketNumberToName, bucketNameToNumber } from '../bucket-numbers.ts';
+import { framedRowBytes, type RangeRowCollector } from '../row-gather.ts';
 import type { VersionList } from '../version-list.ts';
-import { firstVersion, type KeyedVersion, type KeyIndex } from '../index/key-index.ts';
+import { firstKeyIndexPosition, type IndexVersionWithKey, type KeyIndex } from '../index/key-index.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
-import { type IndexLostError, IndexPageError } from '../index/page-format.ts';
-import { elementBytes, entryBytes } from './bolt-size.ts';
-import { BuildWrites } from './build-writes.ts';
-import type { Commits } from './commits.ts';
+import { type IndexRebuildNeededError, IndexPageError } from '../index/page-format.ts';
+import { boltRowElementBytes, boltBucketEntryBytes } from './bolt-size.ts';
+import { StoreBuildWriter } from './build-writes.ts';
+import type { LogCommitter } from './commits.ts';
 import { Defragmentation } from './defragmentation.ts';
-import type { LogState } from './log-state.ts';
-import { type RepairResult, RowRepair } from './row-repair.ts';
-import { confStateJson, decodeMetaIndex, encodeMetaIndex, parseConfState } from './meta.ts';
+import type { LogCommitState } from './log-state.ts';
+import { type RowRepairResult, RowRepair } from './row-repair.ts';
+import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from './meta.ts';
 import { BackendFormatError } from './format-error.ts';
-import { encodeChange, encodeRow, recordHeader, revisionKeyBytes, rowMin, rowRecordBytes } from './format.ts';
-import { LogView, withMeta } from './log-view.ts';
-import { IndexLoad } from './index-load.ts';
+import { encodeBucketChange, encodeRowRecord, recordHeaderBytes, revisionKeyBytes, rowRecordBytesMin, rowRecordBytes } from './format.ts';
+import { LogBackendView, withCommitMetaKeys } from './log-view.ts';
+import { IndexBulkLoader } from './index-load.ts';
 import { LogScan, type LogSnapshot } from './log-scan.ts';
-import type { LogStore } from './log-store.ts';
-import { LostRows } from './lost-rows.ts';
+import type { SegmentStore } from './log-store.ts';
+import { LostRowFinder } from './lost-rows.ts';
 import { openOldRows } from './old-rows.ts';
 import type { TornTail } from './replay.ts';
-import { committedFiles } from './store-files.ts';
-import type { SegmentHelper } from './segment-rows.ts';
-import { StoreParts } from './store-parts.ts';
+import { commitAndPinFiles } from './store-files.ts';
+import type { SegmentScanWorker } from './segment-rows.ts';
+import { StoreComponents } from './store-parts.ts';
 
 export { BackendFormatError };
 
@@ -80,16 +80,16 @@ export interface LogBackendOptions extends BackendOptions {
    * Called when the index is damaged while the store is in use: the member must stop, and its next
    * start rebuilds the index.
    */
-  readonly onIndexLost?: (error: IndexLostError) => void;
+  readonly onIndexLost?: (error: IndexRebuildNeededError) => void;
   /**
    * Opens the store although the log is damaged. If the revision and key of a damaged row are still
-   * readable, the row is in the index, and reading it throws `CorruptError`. Rows that cannot be
+   * readable, the row is in the index, and reading it throws `StoreCorruptError`. Rows that cannot be
    * recognised are missing. `damagedAtOpen` lists all of them. Without this option, opening a
    * damaged log throws an error.
    */
   readonly opensDamaged?: boolean;
   /** Starts a thread that helps to read the whole log when the index has to be built anew. */
-  readonly startSegmentHelper?: () => SegmentHelper;
+  readonly startSegmentHelper?: () => SegmentScanWorker;
   /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */
   readonly openSegmentsMax?: number;
   /** Replaces the constant of this name. */
@@ -114,10 +114,10 @@ export const defaultBackendOptions: BackendOptions = {
  */
 const dirtyPagesKept = 256;
 /** Interval of checks whether a store that will be replaced has finished its background work. */
-const quietMs = 5;
+const idlePollMs = 5;
 
 /**
- * Opens, or creates, the store in a directory. @throws CorruptError, DiskError, BackendFormatError
+ * Opens, or creates, the store in a directory. @throws StoreCorruptError, DiskError, BackendFormatError
  */
 export function openBackend(options: LogBackendOptions): LogBackend {
   try {
@@ -129,20 +129,20 @@ export function openBackend(options: LogBackendOptions): LogBackend {
 }
 
 export class LogBackend implements Backend {
-  readonly #parts: StoreParts;
+  readonly #parts: StoreComponents;
   // Stored here, since they are used often.
   readonly #index: KeyIndex;
-  readonly #log: LogStore;
-  readonly #state: LogState;
-  readonly #commits: Commits;
+  readonly #log: SegmentStore;
+  readonly #state: LogCommitState;
+  readonly #commits: LogCommitter;
 
   readonly #defragmentation: Defragmentation;
   readonly #repairs: RowRepair;
-  readonly #lost: LostRows;
-  readonly #views = new Set<LogView>();
-  readonly #build: BuildWrites | undefined;
+  readonly #lost: LostRowFinder;
+  readonly #views = new Set<LogBackendView>();
+  readonly #build: StoreBuildWriter | undefined;
   /** While the store is being built: enters many rows into the index at a time. */
-  readonly #load: IndexLoad | undefined;
+  readonly #load: IndexBulkLoader | undefined;
 
   /**
    * @param how.build  the store is being built: see `buildBackend`
@@ -150,7 +150,7 @@ export class LogBackend implements Backend {
    * @throws IndexPageError when the index is damaged, and everything that `openBackend` throws
    */
   constructor(options: LogBackendOptions, how: { readonly build?: 'at once' | 'in slices'; readonly lostIndex?: string } = {}) {
-    const parts = new StoreParts(options, how.build !== undefined, how.lostIndex);
+    const parts = new StoreComponents(options, how.build !== undefined, how.lostIndex);
     this.#parts = parts;
     this.#index = parts.index;
     this.#log = parts.log;
@@ -158,13 +158,13 @@ export class LogBackend implements Backend {
     this.#commits = parts.commits;
     this.#defragmentation = new Defragmentation(parts);
     this.#repairs = new RowRepair({ disk: parts.disk, log: parts.log, thread: () => parts.housekeeping.thread });
-    this.#lost = new LostRows({ clock: parts.clock, log: parts.log, index: parts.index, isDisposed: () => parts.isDisposed });
-    if (parts.isBuild) this.#build = new BuildWrites(parts);
-    if (how.build === 'at once') this.#load = new IndexLoad(parts.index, parts);
+    this.#lost = new LostRowFinder({ clock: parts.clock, log: parts.log, index: parts.index, isDisposed: () => parts.isDisposed });
+    if (parts.isBuild) this.#build = new StoreBuildWriter(parts);
+    if (how.build === 'at once') this.#load = new IndexBulkLoader(parts.index, parts);
   }
 
   /** Rows that were damaged when the store was opened; only with `opensDamaged`. */
-  get damagedAtOpen(): readonly CorruptError[] {
+  get damagedAtOpen(): readonly StoreCorruptError[] {
     return this.#parts.replayed.damaged;
   }
 
@@ -235,15 +235,15 @@ export class LogBackend implements Backend {
     return this.#index.latest(key);
   }
 
-  visible(key: Uint8Array, rev: number): Version | undefined {
+  visible(key: Uint8Array, rev: number): StoredVersion | undefined {
     return this.#index.visible(key, rev);
   }
 
-  versionsUpTo(rev: number, place: VersionPlace | undefined, max: number, found: KeyedVersion[]): VersionPlace | undefined {
-    return this.#index.versionsOf({ from: 0, to: rev }, place ?? firstVersion, max, found);
+  versionsUpTo(rev: number, place: KeyIndexPosition | undefined, max: number, found: IndexVersionWithKey[]): KeyIndexPosition | undefined {
+    return this.#index.versionsOf({ from: 0, to: rev }, place ?? firstKeyIndexPosition, max, found);
   }
 
-  cursor(range: KeyRange, rev: number, options?: CursorOptions): VersionCursor {
+  cursor(range: KeyRange, rev: number, options?: VersionCursorOptions): VersionCursor {
     return this.#index.cursor(range, rev, options);
   }
 
@@ -251,12 +251,12 @@ export class LogBackend implements Backend {
     return this.#index.countLatest(range);
   }
 
-  read(version: Version): Uint8Array {
+  read(version: StoredVersion): Uint8Array {
     const { segment, position, size, main, sub } = version as IndexVersion;
     return this.#log.readRow(segment, position, size, main, sub);
   }
 
-  gather(list: VersionList, from: number, into: RowGather, bytesMax: number): number {
+  gather(list: VersionList, from: number, into: RangeRowCollector, bytesMax: number): number {
     return this.#log.gatherRows(list, from, into, bytesMax);
   }
 
@@ -266,16 +266,16 @@ export class LogBackend implements Backend {
       const size = list.size[i] as number;
       // The shortest records are padded.
       const bytes =
-        size > rowMin
-          ? size - recordHeader - revisionKeyBytes
+        size > rowRecordBytesMin
+          ? size - recordHeaderBytes - revisionKeyBytes
           : this.#log.readRow(list.segment[i] as number, list.position[i] as number, size, list.main[i] as number, list.sub[i] as number)
               .length;
-      sum += framedBytes(bytes);
+      sum += framedRowBytes(bytes);
     }
     return sum;
   }
 
-  append({ main, sub, tombstone, key, kv, lease, version = 0, createRevision = 0 }: NewRow): void {
+  append({ main, sub, tombstone, key, kv, lease, version = 0, createRevision = 0 }: RowToAppend): void {
     invariant(main > this.#state.lastMain || (main === this.#state.lastMain && sub > this.#state.lastSub), 'revisions go up', {
       main,
       sub,
@@ -287,13 +287,13 @@ export class LogBackend implements Backend {
     const at = log.reserve(size);
     const chunk = log.chunk;
     invariant(chunk !== undefined, 'a reserved record has a chunk');
-    encodeRow(chunk.bytes, at, size, main, sub, tombstone, kv);
+    encodeRowRecord(chunk.bytes, at, size, main, sub, tombstone, kv);
     tail.noteRow(main, sub, offset, size);
     this.#state.lastMain = main;
     this.#state.lastSub = sub;
     this.#state.liveRows++;
     this.#state.noteVersion(main, tombstone, version);
-    this.#state.size.addRow(elementBytes(size));
+    this.#state.size.addRow(boltRowElementBytes(size));
     this.#commits.addRow(size);
     if (this.#load === undefined) this.#index.append(key, main, sub, tombstone, tail.first, offset, size, lease, version, createRevision);
     else this.#load.add({ key, main, sub, tombstone, segment: tail.first, offset, size, lease, version, createRevision });
@@ -310,7 +310,7 @@ export class LogBackend implements Backend {
 
   // Rows.
 
-  scan(from: number, to: number, options?: ScanOptions): RowScan {
+  scan(from: number, to: number, options?: RowScanOptions): RowScan {
     return new LogScan(this.#log, this.#snapshot(), from, to, options);
   }
 
@@ -318,25 +318,25 @@ export class LogBackend implements Backend {
     for (const v of this.#index.kill(key, revision)) {
       this.#commits.addKill(v.main, v.sub);
       this.#state.liveRows--;
-      this.#state.size.removeRow(elementBytes(v.size));
+      this.#state.size.removeRow(boltRowElementBytes(v.size));
       this.#parts.dead.mark(v);
     }
   }
 
-  oldRows(below: number): Promise<OldRows | undefined> {
+  oldRows(below: number): Promise<OldRevisionScan | undefined> {
     return openOldRows(this.#parts, below);
   }
 
   /**
    * A row's record as it is on the disk, for a member whose own copy is damaged; undefined if it
-   * does not exist here. @throws CorruptError if it is damaged here, too
+   * does not exist here. @throws StoreCorruptError if it is damaged here, too
    */
   rowCopy(revision: Revision): Uint8Array | undefined {
     return this.#repairs.copyOf(revision);
   }
 
   /** Replaces a damaged row by the copy of another member. */
-  repairRow(error: CorruptError, copy: Uint8Array, done: (result: RepairResult) => void): void {
+  repairRow(error: StoreCorruptError, copy: Uint8Array, done: (result: RowRepairResult) => void): void {
     if (this.#parts.isDisposed || this.#parts.isRetired) return done('gone');
     this.#repairs.repair(error, asBuffer(copy), (result) => {
       if (result === 'repaired') this.#parts.dead.markRepaired(error.path);
@@ -344,8 +344,8 @@ export class LogBackend implements Backend {
     });
   }
 
-  /** See `LostRows.near`. */
-  lostRows(error: CorruptError): readonly CorruptError[] | undefined {
+  /** See `LostRowFinder.near`. */
+  lostRows(error: StoreCorruptError): readonly StoreCorruptError[] | undefined {
     return this.#parts.isDisposed ? undefined : this.#lost.near(error);
   }
 
@@ -361,20 +361,20 @@ export class LogBackend implements Backend {
 
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     if (bucket === 'meta' && this.#setMeta(Buffer.from(key).latin1Slice(), value)) return;
-    this.#change(bucketNumber(bucket), copyBytes(key), copyBytes(value));
+    this.#change(bucketNameToNumber(bucket), copyBytes(key), copyBytes(value));
   }
 
   delete(bucket: BucketName, key: Uint8Array): void {
-    this.#change(bucketNumber(bucket), copyBytes(key), undefined);
+    this.#change(bucketNameToNumber(bucket), copyBytes(key), undefined);
   }
 
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: ShowValue): Uint8Array | undefined {
+  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
     return this.#index.eachValue(bucket, from, max, show);
   }
 
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
     const list = this.#index.entries(bucket);
-    return bucket === 'meta' ? withMeta(list, this) : list;
+    return bucket === 'meta' ? withCommitMetaKeys(list, this) : list;
   }
 
   /**
@@ -398,7 +398,7 @@ export class LogBackend implements Backend {
   view(): BackendView {
     const snapshot = this.#snapshot();
     const to = this.#parts.isEntryOpen ? this.#state.wholeMain + 1 : Infinity;
-    const v = new LogView(
+    const v = new LogBackendView(
       this,
       (options) => new LogScan(this.#log, snapshot.share(), options?.from ?? 0, to, options),
       snapshot,
@@ -410,7 +410,7 @@ export class LogBackend implements Backend {
   }
 
   files(fixed: (index: number, term: number) => void): Promise<StoreFiles> {
-    return committedFiles(this.#parts, fixed);
+    return commitAndPinFiles(this.#parts, fixed);
   }
 
   defragment(): Promise<void> {
@@ -471,8 +471,8 @@ export class LogBackend implements Backend {
       indexFrames: pages.frames,
       deadBytes: log.files.reduce((sum, f) => sum + f.deadBytes, 0),
       heldBytes: log.retiredBytes,
-      checkpointing: checkpoints.isUnderWay,
-      rewriting: rewrites.isUnderWay,
+      checkpointing: checkpoints.isInProgress,
+      rewriting: rewrites.isInProgress,
       bulkJobs: housekeeping.pending,
     };
   }
@@ -485,7 +485,7 @@ export class LogBackend implements Backend {
    */
   async releaseMemory(): Promise<number> {
     const { pages, housekeeping, checkpoints } = this.#parts;
-    if (pages.dirtyPages > dirtyPagesKept && !housekeeping.isResting && !this.#parts.isClosed)
+    if (pages.dirtyPages > dirtyPagesKept && !housekeeping.isBackingOff && !this.#parts.isClosed)
       await checkpoints.next(false).catch(() => undefined);
     return this.#parts.isClosed ? 0 : this.#log.pruneChunks(0) + (pages.isSmall ? 0 : pages.release());
   }
@@ -518,7 +518,7 @@ export class LogBackend implements Backend {
       const look = (): void =>
         this.commit(() => {
           const { checkpointing, rewriting, bulkJobs } = this.stats;
-          if (checkpointing || rewriting || bulkJobs > 0) this.#parts.clock.after(quietMs, look);
+          if (checkpointing || rewriting || bulkJobs > 0) this.#parts.clock.after(idlePollMs, look);
           else resolve();
         });
       look();
@@ -540,26 +540,26 @@ export class LogBackend implements Backend {
   // Small buckets.
 
   #change(bucket: number, key: Uint8Array, value: Uint8Array | undefined): void {
-    const former = this.#index.get(bucketName(bucket), key);
+    const former = this.#index.get(bucketNumberToName(bucket), key);
     if (former === undefined && value === undefined) return;
-    this.#commits.addChange(encodeChange(bucket, key, value));
+    this.#commits.addChange(encodeBucketChange(bucket, key, value));
     this.#index.set(bucket, key, value);
     for (const v of this.#views) v.keepEntry(bucket, key, former);
-    const cost = (x: Uint8Array | undefined): number => (x === undefined ? 0 : entryBytes(key, x));
+    const cost = (x: Uint8Array | undefined): number => (x === undefined ? 0 : boltBucketEntryBytes(key, x));
     this.#state.size.changeEntry(bucket, cost(value) - cost(former));
   }
 
   #metaEntry(key: string): Uint8Array | undefined | false {
     if (key === 'consistent_index') return this.#state.consistentIndex > 0 ? encodeMetaIndex(this.#state.consistentIndex) : undefined;
     if (key === 'term') return this.#state.consistentTerm > 0 ? encodeMetaIndex(this.#state.consistentTerm) : undefined;
-    if (key === 'confState') return this.#state.confState === undefined ? undefined : confStateJson(this.#state.confState);
+    if (key === 'confState') return this.#state.confState === undefined ? undefined : encodeConfStateJson(this.#state.confState);
     return false;
   }
 
   #setMeta(key: string, value: Uint8Array): boolean {
     if (key === 'consistent_index') this.#state.consistentIndex = decodeMetaIndex(value);
     else if (key === 'term') this.#state.consistentTerm = decodeMetaIndex(value);
-    else if (key === 'confState') this.#state.confState = parseConfState(value);
+    else if (key === 'confState') this.#state.confState = parseConfStateJson(value);
     else return false;
     this.#commits.touch();
     return true;

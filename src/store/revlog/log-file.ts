@@ -1,24 +1,24 @@
 /** One segment file of the revision log, and the sparse directory of its rows. */
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
-import { CorruptError, type FileSum } from '../backend.ts';
+import { StoreCorruptError, type FileSizeAndCrc } from '../backend.ts';
 import type { LogPosition, SegmentHeader, SegmentTrailer } from './format.ts';
 import {
-  decodeTrailer,
-  encodeTrailer,
-  isRow,
-  recordHeader,
-  recordIsSound,
-  recordType,
-  recordTypeMax,
-  rowMain,
-  rowSub,
-  sealRecord,
-  segmentName,
+  decodeSegmentTrailer,
+  encodeSegmentTrailer,
+  isRowRecordType,
+  recordHeaderBytes,
+  isRecordIntact,
+  revlogRecordType,
+  revlogRecordTypeMax,
+  rowMainRevision,
+  rowSubRevision,
+  writeRecordHeader,
+  formatSegmentName,
   trailerRecordBytes,
 } from './format.ts';
-import type { RowCopier } from './row-copier.ts';
-import type { SegmentReaders } from './segment-readers.ts';
-import type { UnplacedDead } from './unplaced-dead.ts';
+import type { WasmRowCopier } from './row-copier.ts';
+import type { SegmentReaderPool } from './segment-readers.ts';
+import type { UnmarkedDeadRows } from './unplaced-dead.ts';
 
 /**
  * Approximate distance in bytes between two entries of the directory, so that reading one page
@@ -30,12 +30,12 @@ const directoryEntryBytes = 16;
 /** An outline has one entry of the directory in this many. */
 const outlineStep = 64;
 /** Number of bytes that a walk over a file reads at a time. */
-const walkBlock = 256 * 1024;
+const walkBlockBytes = 256 * 1024;
 /**
  * Unit in which the system reads from a disk, so that a bad sector makes this many bytes
  * unreadable.
  */
-const diskPage = 4096;
+const diskPageBytes = 4096;
 
 /**
  * Maps some revisions to the offsets of their rows, ascending. 16 bytes per entry, 0.4 % of the
@@ -57,9 +57,9 @@ export class RowDirectory {
   push(main: number, sub: number, offset: number): void {
     const n = this.count;
     if (n === this.#mains.length) {
-      this.#mains = doubled(this.#mains, new Float64Array(n * 2));
-      this.#subs = doubled(this.#subs, new Uint32Array(n * 2));
-      this.#offsets = doubled(this.#offsets, new Uint32Array(n * 2));
+      this.#mains = growArray(this.#mains, new Float64Array(n * 2));
+      this.#subs = growArray(this.#subs, new Uint32Array(n * 2));
+      this.#offsets = growArray(this.#offsets, new Uint32Array(n * 2));
     }
     this.#mains[n] = main;
     this.#subs[n] = sub;
@@ -80,7 +80,7 @@ export class RowDirectory {
   }
 
   /** Offset of the first entry after an offset; `end` if there is none. */
-  offsetBehind(offset: number, end: number): number {
+  offsetAfter(offset: number, end: number): number {
     return Math.min(this.offset(this.behind(offset), end), end);
   }
 
@@ -158,7 +158,7 @@ export class RowDirectory {
   }
 }
 
-export class LogFile {
+export class LogSegmentFile {
   path: string;
   /**
    * Open for writing while it is the last segment or while a rewrite creates it; afterwards only
@@ -183,7 +183,7 @@ export class LogFile {
    */
   bitmaps: number[] = [];
   /** Dead rows without a mark; undefined if there are none. */
-  unplacedDead: UnplacedDead | undefined;
+  unplacedDead: UnmarkedDeadRows | undefined;
   #directory: RowDirectory | undefined;
   /**
    * What stays in memory of a directory that was dropped: some revisions, each with the number of its
@@ -194,7 +194,7 @@ export class LogFile {
   /** Number of snapshots that read it. */
   pins = 0;
   /** Size and checksum of the finished file, once it was read as a whole. */
-  sum: FileSum | undefined;
+  sum: FileSizeAndCrc | undefined;
   /** Whether a rewrite has replaced it. The file is removed when no snapshot reads it any more. */
   retired = false;
   /** Replaces the file's `read` during `uncached`. */
@@ -206,15 +206,15 @@ export class LogFile {
     this.header = header;
   }
 
-  static create(disk: Disk, dir: string, header: SegmentHeader): LogFile {
-    const path = `${dir}/${segmentName(header.first, header.last, header.generation)}`;
-    const f = new LogFile(path, disk.open(path, { write: true, create: true, truncate: true }), header);
+  static create(disk: Disk, dir: string, header: SegmentHeader): LogSegmentFile {
+    const path = `${dir}/${formatSegmentName(header.first, header.last, header.generation)}`;
+    const f = new LogSegmentFile(path, disk.open(path, { write: true, create: true, truncate: true }), header);
     f.#directory = new RowDirectory();
     return f;
   }
 
   /** Call this when the file gets no more writes and none is pending. */
-  finished(readers: SegmentReaders): void {
+  finished(readers: SegmentReaderPool): void {
     this.sealed = true;
     this.file.close();
     this.file = readers.reader(this.path);
@@ -232,7 +232,7 @@ export class LogFile {
     }
     const length = Math.min(into.length, Math.max(0, this.file.size() - position));
     for (let at = 0; at < length;) {
-      const to = Math.min(length, at + diskPage - ((position + at) % diskPage));
+      const to = Math.min(length, at + diskPageBytes - ((position + at) % diskPageBytes));
       const page = into.subarray(at, to);
       try {
         this.file.read(page, position + at);
@@ -314,7 +314,7 @@ export class LogFile {
     const first = outline.offset(near, 0);
     const count = Math.min(outlineStep + 1, this.#entries - first);
     const b = Buffer.allocUnsafe(count * directoryEntryBytes);
-    if (this.read(b, this.end + recordHeader + 4 + first * directoryEntryBytes) < b.length) return undefined;
+    if (this.read(b, this.end + recordHeaderBytes + 4 + first * directoryEntryBytes) < b.length) return undefined;
     let i = count - 1;
     for (; i > 0; i--) {
       const entryMain = b.readDoubleLE(i * directoryEntryBytes);
@@ -338,12 +338,12 @@ export class LogFile {
   finish(deadOffsets: readonly number[]): Buffer {
     const directory = this.directory();
     const list = directory.encode(directory.count);
-    const length = recordHeader + list.length + 4 + 4 * deadOffsets.length;
+    const length = recordHeaderBytes + list.length + 4 + 4 * deadOffsets.length;
     const b = Buffer.alloc(length + trailerRecordBytes);
-    list.copy(b, recordHeader);
-    let o = b.writeUInt32LE(deadOffsets.length, recordHeader + list.length);
+    list.copy(b, recordHeaderBytes);
+    let o = b.writeUInt32LE(deadOffsets.length, recordHeaderBytes + list.length);
     for (const offset of deadOffsets) o = b.writeUInt32LE(offset, o);
-    sealRecord(b, 0, length, recordType.footer);
+    writeRecordHeader(b, 0, length, revlogRecordType.footer);
     encodeTrailerInto(b, length, this, this.end);
     return b;
   }
@@ -354,7 +354,7 @@ export class LogFile {
     if (size < trailerRecordBytes) return false;
     const b = Buffer.allocUnsafe(trailerRecordBytes);
     this.read(b, size - trailerRecordBytes);
-    const t = decodeTrailer(b);
+    const t = decodeSegmentTrailer(b);
     if (t === undefined || t.footer >= size) return false;
     this.takeTrailer(t);
     return true;
@@ -378,7 +378,7 @@ export class LogFile {
   footerDead(): number[] | undefined {
     const b = this.#readFooter();
     if (b === undefined) return undefined;
-    let o = recordHeader + 4 + 16 * b.readUInt32LE(recordHeader);
+    let o = recordHeaderBytes + 4 + 16 * b.readUInt32LE(recordHeaderBytes);
     const out: number[] = [];
     for (let n = b.readUInt32LE(o); n > 0; n--) out.push(b.readUInt32LE((o += 4)));
     return out;
@@ -386,20 +386,20 @@ export class LogFile {
 
   #readFooter(): Buffer | undefined {
     const size = this.file.size() - trailerRecordBytes - this.end;
-    if (size < recordHeader + 8) return undefined;
+    if (size < recordHeaderBytes + 8) return undefined;
     const b = Buffer.allocUnsafe(size);
-    if (this.read(b, this.end) !== size || !recordIsSound(b, 0, size) || b[8] !== recordType.footer || b.readUInt32LE(4) !== size)
+    if (this.read(b, this.end) !== size || !isRecordIntact(b, 0, size) || b[8] !== revlogRecordType.footer || b.readUInt32LE(4) !== size)
       return undefined;
     return b;
   }
 
   #loadDirectory(): RowDirectory {
     const footer = this.sealed ? this.#readFooter() : undefined;
-    if (footer !== undefined) return RowDirectory.decode(footer, recordHeader);
+    if (footer !== undefined) return RowDirectory.decode(footer, recordHeaderBytes);
     // If the footer is damaged, rebuild the directory from the rows, which only takes time.
     const d = new RowDirectory();
-    walkRecords(this, 0, this.end, false, (b, at, offset) => {
-      if (isRow(b[at + 8] as number)) d.add(rowMain(b, at), rowSub(b, at), offset);
+    walkSegmentRecords(this, 0, this.end, false, (b, at, offset) => {
+      if (isRowRecordType(b[at + 8] as number)) d.add(rowMainRevision(b, at), rowSubRevision(b, at), offset);
     });
     return d;
   }
@@ -413,7 +413,7 @@ function isBadSector(error: unknown): error is DiskError {
  * Handles a position where no intact record begins. @returns the offset at which the walk
  * continues; undefined to end it
  */
-export type TakeDamaged = (b: Buffer, at: number, offset: number) => number | undefined;
+export type CorruptRecordHandler = (b: Buffer, at: number, offset: number) => number | undefined;
 
 /**
  * Calls `each` for the records in [from, to) of a file, in order. The buffers are views of blocks
@@ -421,32 +421,32 @@ export type TakeDamaged = (b: Buffer, at: number, offset: number) => number | un
  *
  * @param copier  checks several times as fast, in its own memory. What `each` and `takeDamaged` get
  * is then valid only during the call
- * @throws CorruptError if a checksum is wrong (with `check`) or a length is invalid, unless
+ * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless
  * `takeDamaged` handles it
  */
-export function walkRecords(
-  f: LogFile,
+export function walkSegmentRecords(
+  f: LogSegmentFile,
   from: number,
   to: number,
   check: boolean,
   each: (b: Buffer, at: number, offset: number) => void,
-  takeDamaged?: TakeDamaged,
-  copier?: RowCopier,
+  takeDamaged?: CorruptRecordHandler,
+  copier?: WasmRowCopier,
 ): void {
   const goOn = (b: Buffer, at: number, offset: number, what: string): number => {
     const next = takeDamaged?.(b, at, offset);
-    if (next === undefined) throw new CorruptError({ path: f.path, offset, what });
+    if (next === undefined) throw new StoreCorruptError({ path: f.path, offset, what });
     return next;
   };
   const isSound = (b: Buffer, at: number, end: number): boolean =>
-    b === input ? copier?.inputCrc(at + 4, at + b.readUInt32LE(at + 4)) === b.readUInt32LE(at) : recordIsSound(b, at, end);
+    b === input ? copier?.inputCrc(at + 4, at + b.readUInt32LE(at + 4)) === b.readUInt32LE(at) : isRecordIntact(b, at, end);
   const input = copier?.input;
   let offset = from;
   while (offset < to) {
-    let b = input ?? Buffer.allocUnsafeSlow(Math.min(walkBlock, to - offset));
+    let b = input ?? Buffer.allocUnsafeSlow(Math.min(walkBlockBytes, to - offset));
     let n = f.read(b.length > to - offset ? b.subarray(0, to - offset) : b, offset);
     if (n < b.length) b.fill(0, n);
-    if (n >= recordHeader) {
+    if (n >= recordHeaderBytes) {
       const length = b.readUInt32LE(4);
       if (length > n && offset + length <= to) {
         b = Buffer.allocUnsafeSlow(length);
@@ -454,11 +454,11 @@ export function walkRecords(
       }
     }
     let at = 0;
-    while (at + recordHeader <= n) {
+    while (at + recordHeaderBytes <= n) {
       const length = b.readUInt32LE(at + 4);
-      if (at + length > n && at > 0 && length >= recordHeader && offset + at + length <= to) break;
+      if (at + length > n && at > 0 && length >= recordHeaderBytes && offset + at + length <= to) break;
       const type = b[at + 8] as number;
-      const whole = length >= recordHeader && at + length <= n && type >= 1 && type <= recordTypeMax;
+      const whole = length >= recordHeaderBytes && at + length <= n && type >= 1 && type <= revlogRecordTypeMax;
       if (whole && (!check || isSound(b, at, n))) {
         each(b, at, offset + at);
         at += length;
@@ -468,7 +468,7 @@ export function walkRecords(
   }
 }
 
-function encodeTrailerInto(b: Buffer, at: number, f: LogFile, footer: number): void {
+function encodeTrailerInto(b: Buffer, at: number, f: LogSegmentFile, footer: number): void {
   const t: SegmentTrailer = {
     footer,
     firstMain: f.firstMain,
@@ -478,12 +478,12 @@ function encodeTrailerInto(b: Buffer, at: number, f: LogFile, footer: number): v
     rows: f.rows,
     rowBytes: f.rowBytes,
   };
-  encodeTrailer(t).copy(b, at);
+  encodeSegmentTrailer(t).copy(b, at);
 }
 
-function doubled<T extends Float64Array | Uint32Array>(from: T, to: T): T {
+function growArray<T extends Float64Array | Uint32Array>(from: T, to: T): T {
   to.set(from);
   return to;
 }
 
-export const logStart: LogPosition = { segment: 0, offset: 0 };
+export const logStartPosition: LogPosition = { segment: 0, offset: 0 };

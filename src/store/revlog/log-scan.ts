@@ -3,13 +3,13 @@
  * the marks of dead rows as they were when it was taken.
  */
 import { invariant } from '../../base/invariant.ts';
-import type { Row, RowScan, RowSize, ScanOptions } from '../backend.ts';
-import { CorruptError } from '../backend.ts';
-import { bitmapBits } from '../index/page-format.ts';
-import { isRow, recordHeader, recordIsSound, rowMain, rowMin, rowSub, rowValue, rowValueEnd, rowValueStart, recordType } from './format.ts';
-import type { LogFile } from './log-file.ts';
-import type { LogStore } from './log-store.ts';
-import { damagedRow, isOneRecord, nextSound } from './salvage.ts';
+import type { RevisionRow, RowScan, RowSize, RowScanOptions } from '../backend.ts';
+import { StoreCorruptError } from '../backend.ts';
+import { bitsPerBitmapPage } from '../index/page-format.ts';
+import { isRowRecordType, recordHeaderBytes, isRecordIntact, rowMainRevision, rowRecordBytesMin, rowSubRevision, rowValue, rowValueEnd, rowValueStart, revlogRecordType } from './format.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { SegmentStore } from './log-store.ts';
+import { identifyCorruptRow, isSingleCorruptRecord, findNextIntactRecord } from './salvage.ts';
 
 /**
  * Number of bytes that a scan reads at a time. A single row can keep the whole block in memory, so
@@ -23,7 +23,7 @@ const blockBytes = 128 * 1024;
 const firstBlockBytes = 16 * 1024;
 
 /** Number of records that one call may skip before it pauses: about 1 ms. */
-const passedMax = 2048;
+const skippedRecordsMax = 2048;
 /** Bytes of skipped records between two pauses. Their checksums take about 1 ms. */
 const skippedBytesMax = 1024 * 1024;
 
@@ -33,20 +33,20 @@ export class SnapshotExpiredError extends Error {
 }
 
 export class LogSnapshot {
-  readonly #store: LogStore;
-  readonly files: readonly { readonly file: LogFile; readonly end: number }[];
+  readonly #store: SegmentStore;
+  readonly files: readonly { readonly file: LogSegmentFile; readonly end: number }[];
   /** Whether a scan has read from the snapshot since `idleSince` was last set. */
   wasRead = false;
   /** Milliseconds of the monotonic clock. */
   idleSince: number;
-  readonly #bits = new Map<LogFile, (Uint8Array | undefined | null)[]>();
+  readonly #bits = new Map<LogSegmentFile, (Uint8Array | undefined | null)[]>();
   /** Number of unplaced dead rows in the files that have any; undefined if none has. */
-  #unplacedCounts: Map<LogFile, number> | undefined;
+  #unplacedCounts: Map<LogSegmentFile, number> | undefined;
   /** Why the snapshot was invalidated; undefined while it is valid. */
   #expired: string | undefined;
   #users = 1;
 
-  constructor(store: LogStore, bornAt: number) {
+  constructor(store: SegmentStore, bornAt: number) {
     this.#store = store;
     this.idleSince = bornAt;
     this.files = store.files.map((file) => ({ file, end: file.end }));
@@ -89,7 +89,7 @@ export class LogSnapshot {
   }
 
   /** Copies the marks of one stretch. Call this before they change. */
-  keepBits(file: LogFile, stretch: number): void {
+  keepBits(file: LogSegmentFile, stretch: number): void {
     if (file.pins === 0) return;
     let kept = this.#bits.get(file);
     if (kept === undefined) this.#bits.set(file, (kept = []));
@@ -97,22 +97,22 @@ export class LogSnapshot {
   }
 
   /** Whether the row that begins at `b[at]`, and at `offset` in its file, is dead. */
-  isDeadRow(file: LogFile, offset: number, b: Buffer, at: number): boolean {
+  isDeadRow(file: LogSegmentFile, offset: number, b: Buffer, at: number): boolean {
     if (this.isDead(file, offset)) return true;
     const count = this.#unplacedCounts?.get(file);
-    return count !== undefined && file.unplacedDead?.has(rowMain(b, at), rowSub(b, at), count) === true;
+    return count !== undefined && file.unplacedDead?.has(rowMainRevision(b, at), rowSubRevision(b, at), count) === true;
   }
 
   /** Whether the row at this offset has the mark of a dead one. */
-  isDead(file: LogFile, offset: number): boolean {
+  isDead(file: LogSegmentFile, offset: number): boolean {
     const kept = this.#bits.get(file);
     if (kept !== undefined) {
       const bit = offset >>> 5;
-      const stretch = Math.floor(bit / bitmapBits);
+      const stretch = Math.floor(bit / bitsPerBitmapPage);
       const bits = kept[stretch];
       if (bits === null) return false;
       if (bits !== undefined) {
-        const i = bit - stretch * bitmapBits;
+        const i = bit - stretch * bitsPerBitmapPage;
         return ((bits[i >>> 3] as number) & (1 << (i & 7))) !== 0;
       }
     }
@@ -121,7 +121,7 @@ export class LogSnapshot {
 }
 
 export class LogScan implements RowScan {
-  readonly #store: LogStore;
+  readonly #store: SegmentStore;
   readonly #snapshot: LogSnapshot;
   readonly #from: number;
   readonly #to: number;
@@ -135,18 +135,18 @@ export class LogScan implements RowScan {
   #closed = false;
 
   /** The buffer into which all blocks are read if rows are valid only until the next call. */
-  readonly #lent: Buffer | undefined;
+  readonly #reusedBuffer: Buffer | undefined;
 
-  readonly #onCorrupt: ScanOptions['onCorrupt'];
+  readonly #onCorrupt: RowScanOptions['onCorrupt'];
   readonly #pauses: boolean;
   isPaused = false;
   /** Counted across calls, since callers see only the size of the rows that they get. */
   #skippedBytes = 0;
 
   /** Takes over one use of the snapshot, and releases it at the end. */
-  constructor(store: LogStore, snapshot: LogSnapshot, from: number, to: number, options: ScanOptions & { readonly lent?: boolean } = {}) {
+  constructor(store: SegmentStore, snapshot: LogSnapshot, from: number, to: number, options: RowScanOptions & { readonly lent?: boolean } = {}) {
     this.#store = store;
-    this.#lent = options.lent === true ? Buffer.allocUnsafeSlow(blockBytes) : undefined;
+    this.#reusedBuffer = options.lent === true ? Buffer.allocUnsafeSlow(blockBytes) : undefined;
     this.#onCorrupt = options.onCorrupt;
     this.#pauses = options.pauses === true;
     this.#snapshot = snapshot;
@@ -155,18 +155,18 @@ export class LogScan implements RowScan {
     const files = snapshot.files;
     let i = files.length;
     while (i > 0) {
-      const f = (files[i - 1] as { file: LogFile }).file;
+      const f = (files[i - 1] as { file: LogSegmentFile }).file;
       if (f.rows > 0 && f.lastMain < from) break;
       i--;
     }
     this.#openFile(i);
   }
 
-  next(): Row | undefined {
+  next(): RevisionRow | undefined {
     const at = this.#advance(true);
     if (at < 0) return undefined;
     const b = this.#block as Buffer;
-    return { main: rowMain(b, at), sub: rowSub(b, at), tombstone: b[at + 8] === recordType.tombstone, value: rowValue(b, at) };
+    return { main: rowMainRevision(b, at), sub: rowSubRevision(b, at), tombstone: b[at + 8] === revlogRecordType.tombstone, value: rowValue(b, at) };
   }
 
   measure(into: RowSize): boolean {
@@ -174,7 +174,7 @@ export class LogScan implements RowScan {
     const at = this.#advance(this.#onCorrupt !== undefined);
     if (at < 0) return false;
     const b = this.#block as Buffer;
-    into.tombstone = b[at + 8] === recordType.tombstone;
+    into.tombstone = b[at + 8] === revlogRecordType.tombstone;
     into.bytes = rowValueEnd(b, at) - rowValueStart(b, at);
     if (into.bytes < 0) this.#throwCorrupt(at);
     return true;
@@ -184,7 +184,7 @@ export class LogScan implements RowScan {
   #advance(check: boolean): number {
     this.isPaused = false;
     for (let passed = 0; ; passed++) {
-      if (this.#pauses && (passed >= passedMax || this.#skippedBytes >= skippedBytesMax)) {
+      if (this.#pauses && (passed >= skippedRecordsMax || this.#skippedBytes >= skippedBytesMax)) {
         this.#skippedBytes = 0;
         this.isPaused = true;
         return -1;
@@ -201,28 +201,28 @@ export class LogScan implements RowScan {
       const b = this.#block as Buffer;
       const at = this.#at;
       const left = b.length - at;
-      const size = left >= recordHeader ? b.readUInt32LE(at + 4) : 0;
-      if (left < recordHeader || (size > left && this.#blockStart + at + size <= this.#end)) {
+      const size = left >= recordHeaderBytes ? b.readUInt32LE(at + 4) : 0;
+      if (left < recordHeaderBytes || (size > left && this.#blockStart + at + size <= this.#end)) {
         // This record continues after the end of the block, so read the next block from here.
         if (this.#blockStart + b.length >= this.#end) {
           this.#corrupt(at);
           continue;
         }
         this.#offset = this.#blockStart + at;
-        this.#readBlock(Math.max(size, recordHeader));
+        this.#readBlock(Math.max(size, recordHeaderBytes));
         continue;
       }
       const type = b[at + 8] as number;
-      if (size < recordHeader || size > left || (isRow(type) && size < rowMin)) {
+      if (size < recordHeaderBytes || size > left || (isRowRecordType(type) && size < rowRecordBytesMin)) {
         this.#corrupt(at);
         continue;
       }
-      const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
-      const main = isRow(type) ? rowMain(b, at) : undefined;
+      const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
+      const main = isRowRecordType(type) ? rowMainRevision(b, at) : undefined;
       const isSkipped = main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
       const isWanted = !isSkipped && main < this.#to;
       // Check every record that `next` would not return: its length or type may hide other rows.
-      if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !recordIsSound(b, at, b.length)) {
+      if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !isRecordIntact(b, at, b.length)) {
         this.#corrupt(at);
         continue;
       }
@@ -258,10 +258,10 @@ export class LogScan implements RowScan {
 
   #readBlock(atLeast = 0): boolean {
     if (this.#offset >= this.#end) return false;
-    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
     const bytes = Math.min(Math.max(this.#blockBytes, atLeast), this.#end - this.#offset);
     this.#blockBytes = blockBytes;
-    this.#block = this.#store.readStretch(file, this.#offset, this.#offset + bytes, this.#lent);
+    this.#block = this.#store.readByteRange(file, this.#offset, this.#offset + bytes, this.#reusedBuffer);
     this.#blockStart = this.#offset;
     this.#offset += bytes;
     this.#at = 0;
@@ -273,18 +273,18 @@ export class LogScan implements RowScan {
    * dead rows, or rows outside the wanted revisions.
    */
   #corrupt(at: number): void {
-    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
     const damaged = this.#blockStart + at;
     const row = this.#corruptError(at);
     const main = row.revision?.main ?? this.#from;
-    const read = (from: number, to: number): Buffer => this.#store.readStretch(file, from, to);
-    const next = nextSound(read, this.#store.directoryOf(file), damaged, this.#end);
+    const read = (from: number, to: number): Buffer => this.#store.readByteRange(file, from, to);
+    const next = findNextIntactRecord(read, this.#store.directoryOf(file), damaged, this.#end);
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
     // After an unwanted row, the damaged place may contain further rows, which would be missed.
-    const missed = main < this.#to && !(isUnwanted && isOneRecord(read(damaged, next))) && !this.#store.rowless.has(file, damaged, next);
+    const missed = main < this.#to && !(isUnwanted && isSingleCorruptRecord(read(damaged, next))) && !this.#store.rowless.has(file, damaged, next);
     const what = 'record with a wrong checksum';
     const error =
-      isUnwanted || row.revision === undefined ? new CorruptError({ path: file.path, offset: damaged, what, size: next - damaged }) : row;
+      isUnwanted || row.revision === undefined ? new StoreCorruptError({ path: file.path, offset: damaged, what, size: next - damaged }) : row;
     if (missed && this.#onCorrupt === undefined) throw error;
     this.#offset = next;
     this.#block = undefined;
@@ -295,12 +295,12 @@ export class LogScan implements RowScan {
     throw this.#corruptError(at);
   }
 
-  #corruptError(at: number): CorruptError {
-    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogFile };
+  #corruptError(at: number): StoreCorruptError {
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
     const mains = { from: file.firstMain, to: file.lastMain };
-    const row = damagedRow(this.#block as Buffer, at, mains);
+    const row = identifyCorruptRow(this.#block as Buffer, at, mains);
     const what =
       row.revision === undefined ? 'record with a wrong checksum' : `row ${row.revision.main}.${row.revision.sub} with a wrong checksum`;
-    return new CorruptError({ path: file.path, offset: this.#blockStart + at, what, ...row });
+    return new StoreCorruptError({ path: file.path, offset: this.#blockStart + at, what, ...row });
   }
 }

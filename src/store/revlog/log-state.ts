@@ -1,17 +1,17 @@
 /** The state that a commit record stores, and how much of it is durable. */
 import type { ConfState } from '../../raft/types.ts';
 import { invariant } from '../../base/invariant.ts';
-import { BoltSize } from './bolt-size.ts';
-import { type CommitState, comparePositions, type LogPosition } from './format.ts';
-import { logStart } from './log-file.ts';
+import { BoltSizeEstimator } from './bolt-size.ts';
+import { type CommitRecord, compareLogPositions, type LogPosition } from './format.ts';
+import { logStartPosition } from './log-file.ts';
 
 /**
  * After the store was opened, the sub revision of the newest row is unknown. The next write has a
  * higher main revision.
  */
-export const subAny = 0xffffffff;
+export const unknownSubRevision = 0xffffffff;
 
-export class LogState {
+export class LogCommitState {
   consistentIndex = 0;
   consistentTerm = 0;
   confState: ConfState | undefined;
@@ -26,11 +26,11 @@ export class LogState {
   firstReplacing = 0;
   /** Rows that are not dead. */
   liveRows = 0;
-  size = new BoltSize(0, [], 0);
+  size = new BoltSizeEstimator(0, [], 0);
 
   /** Number and end of the last commit record, which may not be on the disk yet. */
   commitNumber = 0;
-  commitEnd: LogPosition = logStart;
+  commitEnd: LogPosition = logStartPosition;
   /** Segment in which the last complete image of the small buckets begins. */
   imageSegment = 0;
 
@@ -41,24 +41,24 @@ export class LogState {
 
   /** Call this for each new row. @param version  of the key; 0 if it is not known */
   noteVersion(main: number, tombstone: boolean, version: number): void {
-    if (this.firstReplacing === 0 && isReplacing(tombstone, version)) this.firstReplacing = main;
+    if (this.firstReplacing === 0 && replacesOlderVersion(tombstone, version)) this.firstReplacing = main;
   }
 
-  take(c: CommitState, end: LogPosition): void {
-    invariant(comparePositions(c.at, end) < 0, 'a commit ends behind its start');
+  take(c: CommitRecord, end: LogPosition): void {
+    invariant(compareLogPositions(c.at, end) < 0, 'a commit ends behind its start');
     this.commitNumber = c.number;
     this.consistentIndex = c.consistentIndex;
     this.consistentTerm = c.consistentTerm;
     this.confState = c.confState;
     this.lastMain = this.wholeMain = c.lastMain;
     this.liveRows = c.liveRows;
-    this.size = new BoltSize(c.rowCost, c.bucketBytes, c.highWaterPages);
+    this.size = new BoltSizeEstimator(c.rowCost, c.bucketBytes, c.highWaterPages);
     this.imageSegment = c.imageSegment;
-    this.lastSub = subAny;
+    this.lastSub = unknownSubRevision;
   }
 }
 
 /** Whether a row with this version of its key replaces or deletes an older one. */
-export function isReplacing(tombstone: boolean, version: number): boolean {
+export function replacesOlderVersion(tombstone: boolean, version: number): boolean {
   return tombstone || version !== 1;
 }

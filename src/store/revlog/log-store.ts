@@ -4,20 +4,20 @@
  */
 import { invariant } from '../../base/invariant.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { CorruptError, StoreClosedError } from '../backend.ts';
-import { bitmapBits, pageHeader, pageType } from '../index/page-format.ts';
-import { frameBase, frameChunk } from '../index/page-store.ts';
-import type { PageStore } from '../index/page-store.ts';
-import type { RowGather } from '../row-gather.ts';
+import { StoreCorruptError, StoreClosedError } from '../backend.ts';
+import { bitsPerBitmapPage, indexPageHeaderBytes, indexPageType } from '../index/page-format.ts';
+import { cacheFrameOffset, cacheFrameChunk } from '../index/page-store.ts';
+import type { IndexPageStore } from '../index/page-store.ts';
+import type { RangeRowCollector } from '../row-gather.ts';
 import type { VersionList } from '../version-list.ts';
 import type { LogPosition } from './format.ts';
-import { isRow, recordHeader, recordIsSound, rowMain, rowSub, rowValue, rowValueEnd, rowValueStart } from './format.ts';
-import type { LogFile } from './log-file.ts';
+import { isRowRecordType, recordHeaderBytes, isRecordIntact, rowMainRevision, rowSubRevision, rowValue, rowValueEnd, rowValueStart } from './format.ts';
+import type { LogSegmentFile } from './log-file.ts';
 import { LogSnapshot } from './log-scan.ts';
-import { copierInputBytes, RowCopier } from './row-copier.ts';
-import { RowlessPlaces } from './rowless-places.ts';
-import { damagedRow, damageInPlaceOf, soundRow } from './salvage.ts';
-import type { SegmentReaders } from './segment-readers.ts';
+import { rowCopierInputBytes, WasmRowCopier } from './row-copier.ts';
+import { SkippableCorruptRanges } from './rowless-places.ts';
+import { identifyCorruptRow, findCorruptionAtRevision, findIntactRow } from './salvage.ts';
+import type { SegmentReaderPool } from './segment-readers.ts';
 
 /** Records are collected in chunks of this size; each chunk is one write. */
 const chunkBytes = 256 * 1024;
@@ -25,19 +25,19 @@ const chunkBytes = 256 * 1024;
  * Maximum number of directories of finished segments in memory. Each has up to 0.4 % of a segment's
  * size.
  */
-export const directoriesMax = 48;
+export const cachedRowDirectoriesMax = 48;
 /** Sufficient for the bytes between two entries of a directory, unless a row is larger. */
 const scratchBytes = 16 * 1024;
 /**
  * Number of bytes that are read ahead when rows are read in the order of the log, for example by a
  * range of keys that were written in order.
  */
-const aheadBytes = copierInputBytes;
+const readAheadBytes = rowCopierInputBytes;
 /**
  * Largest gap between two rows that still counts as reading in order. It may contain dead rows and
  * other records.
  */
-const aheadGapBytes = 4 * 1024;
+const readAheadGapBytes = 4 * 1024;
 /** Each bit of a mark covers 2^5 bytes of the file. */
 const bitShift = 5;
 
@@ -45,8 +45,8 @@ const bitShift = 5;
  * The newest records. They stay in memory until written, and for a while afterwards as a cache.
  * Bytes below `used` never change.
  */
-export interface Chunk {
-  readonly file: LogFile;
+export interface LogChunk {
+  readonly file: LogSegmentFile;
   /** Offset of the chunk's first byte in the segment. */
   readonly base: number;
   readonly bytes: Buffer;
@@ -58,39 +58,39 @@ export interface Chunk {
 }
 
 /** A row that was found by its revision. Valid until the next search. */
-export interface FoundRow {
+export interface RowLookupResult {
   readonly bytes: Buffer;
   readonly at: number;
   readonly offset: number;
   readonly size: number;
 }
 
-export class LogStore {
+export class SegmentStore {
   /** Current files, by segment number, ascending. */
-  files: LogFile[] = [];
+  files: LogSegmentFile[] = [];
   /** The result of the last `fileOf`. */
-  #lastOf: LogFile | undefined;
+  #lastOf: LogSegmentFile | undefined;
   /** All files with rows except the last one; undefined after files were added or removed. */
-  #rowFiles: LogFile[] | undefined;
-  readonly chunks: Chunk[] = [];
+  #rowFiles: LogSegmentFile[] | undefined;
+  readonly chunks: LogChunk[] = [];
   /** The segment of the oldest bytes in memory. */
   #memorySegment = Infinity;
   #memoryOffset = 0;
   #chunksBytes = 0;
   readonly snapshots = new Set<LogSnapshot>();
-  readonly rowless = new RowlessPlaces();
-  readonly #retired = new Set<LogFile>();
+  readonly rowless = new SkippableCorruptRanges();
+  readonly #retired = new Set<LogSegmentFile>();
   /** Closes and removes a file that no reader uses any more. */
-  readonly #gone: (file: LogFile) => void;
-  readonly #pages: PageStore;
-  #loaded: LogFile[] = [];
+  readonly #onFileDropped: (file: LogSegmentFile) => void;
+  readonly #pages: IndexPageStore;
+  #loaded: LogSegmentFile[] = [];
 
-  constructor(pages: PageStore, gone: (file: LogFile) => void) {
+  constructor(pages: IndexPageStore, gone: (file: LogSegmentFile) => void) {
     this.#pages = pages;
-    this.#gone = gone;
+    this.#onFileDropped = gone;
   }
 
-  setFiles(files: LogFile[]): void {
+  setFiles(files: LogSegmentFile[]): void {
     this.files = files;
     this.#rowFiles = undefined;
     this.#lastOf = undefined;
@@ -102,18 +102,18 @@ export class LogStore {
    */
   killsSince: number[] | undefined;
   /** The part of a file that was last searched for a row. The next search often continues there. */
-  #searched: { file: LogFile; from: number; bytes: Buffer } | undefined;
+  #searched: { file: LogSegmentFile; from: number; bytes: Buffer } | undefined;
   /** Buffer for reads of the usual size. */
   readonly #scratch = Buffer.allocUnsafeSlow(scratchBytes);
   /** Bytes of a finished file that were read ahead. */
-  #ahead = Buffer.allocUnsafeSlow(aheadBytes);
-  #aheadFile: LogFile | undefined;
+  #ahead = Buffer.allocUnsafeSlow(readAheadBytes);
+  #aheadFile: LogSegmentFile | undefined;
   #aheadFrom = 0;
   #aheadTo = 0;
   /** Null: not created yet. Undefined: not available on this system. */
-  #copier: RowCopier | undefined | null = null;
+  #copier: WasmRowCopier | undefined | null = null;
   /** The file and the end of the row that was read last. */
-  #lastFile: LogFile | undefined;
+  #lastFile: LogSegmentFile | undefined;
   #lastEnd = 0;
 
   #closed = false;
@@ -130,7 +130,7 @@ export class LogStore {
     for (const f of this.#retired) f.file.close();
   }
 
-  get tail(): LogFile {
+  get tail(): LogSegmentFile {
     const f = this.files[this.files.length - 1];
     invariant(f !== undefined, 'the log has a last segment');
     return f;
@@ -147,7 +147,7 @@ export class LogStore {
    * The file that contains a segment. Found by a search rather than in a table: segment numbers
    * increase for as long as a store exists, while the number of files does not.
    */
-  fileOf(segment: number): LogFile | undefined {
+  fileOf(segment: number): LogSegmentFile | undefined {
     const known = this.#lastOf;
     if (known !== undefined && known.first <= segment && segment <= known.last) return known;
     const files = this.files;
@@ -155,7 +155,7 @@ export class LogStore {
     let hi = files.length;
     while (lo < hi) {
       const mid = (lo + hi) >>> 1;
-      if ((files[mid] as LogFile).last < segment) lo = mid + 1;
+      if ((files[mid] as LogSegmentFile).last < segment) lo = mid + 1;
       else hi = mid;
     }
     const file = files[lo];
@@ -164,7 +164,7 @@ export class LogStore {
     return file;
   }
 
-  addTail(file: LogFile): void {
+  addTail(file: LogSegmentFile): void {
     this.files.push(file);
     this.#rowFiles = undefined;
   }
@@ -191,12 +191,12 @@ export class LogStore {
     this.chunk = c;
     return at;
   }
-  chunk: Chunk | undefined;
+  chunk: LogChunk | undefined;
 
   /** Appends a whole encoded record. */
   appendRecord(record: Buffer): void {
     const at = this.reserve(record.length);
-    record.copy((this.chunk as Chunk).bytes, at);
+    record.copy((this.chunk as LogChunk).bytes, at);
   }
 
   /** Frees the oldest written chunks beyond `keepBytes`. @returns the bytes that were freed */
@@ -204,7 +204,7 @@ export class LogStore {
     const before = this.#chunksBytes;
     let drop = 0;
     while (drop + 1 < this.chunks.length && this.#chunksBytes > keepBytes) {
-      const c = this.chunks[drop] as Chunk;
+      const c = this.chunks[drop] as LogChunk;
       // Bytes that are still being written cannot be read from the file yet.
       if (c.submitted < c.used || c.underWay > 0) break;
       this.#chunksBytes -= c.bytes.length;
@@ -212,20 +212,20 @@ export class LogStore {
     }
     if (drop === 0) return 0;
     this.chunks.splice(0, drop);
-    const first = this.chunks[0] as Chunk;
+    const first = this.chunks[0] as LogChunk;
     this.#memorySegment = first.file.last;
     this.#memoryOffset = first.base;
     return before - this.#chunksBytes;
   }
 
   /** Finds the record at this position, if it is still in memory. */
-  fromMemory(segment: number, offset: number): { chunk: Chunk; at: number } | undefined {
+  fromMemory(segment: number, offset: number): { chunk: LogChunk; at: number } | undefined {
     if (!this.#isInMemory(segment, offset)) return undefined;
     let lo = 0;
     let hi = this.chunks.length;
     while (lo < hi) {
       const mid = (lo + hi) >>> 1;
-      const c = this.chunks[mid] as Chunk;
+      const c = this.chunks[mid] as LogChunk;
       const { last } = c.file;
       if (last < segment || (last === segment && c.base <= offset)) lo = mid + 1;
       else hi = mid;
@@ -240,7 +240,7 @@ export class LogStore {
     return segment > this.#memorySegment || (segment === this.#memorySegment && offset >= this.#memoryOffset);
   }
 
-  /** Reads the `mvccpb.KeyValue` bytes of a row. @throws CorruptError */
+  /** Reads the `mvccpb.KeyValue` bytes of a row. @throws StoreCorruptError */
   readRow(segment: number, offset: number, size: number, main: number, sub: number): Uint8Array {
     const b = this.#record(segment, offset, size, main, sub);
     const value = rowValue(b, this.#recordAt);
@@ -250,9 +250,9 @@ export class LogStore {
   /**
    * Appends the rows of a list to an answer, beginning with number `from`. Stops when `bytesMax`
    * are exceeded.
-   * @returns the number of the first row that was not read. @throws CorruptError
+   * @returns the number of the first row that was not read. @throws StoreCorruptError
    */
-  gatherRows(list: VersionList, from: number, into: RowGather, bytesMax: number): number {
+  gatherRows(list: VersionList, from: number, into: RangeRowCollector, bytesMax: number): number {
     const copier = this.#useCopier();
     const mark = into.bytes + bytesMax;
     let i = from;
@@ -274,11 +274,11 @@ export class LogStore {
     return i;
   }
 
-  #copyRow(copier: RowCopier, segment: number, offset: number, size: number, main: number, sub: number, into: RowGather): boolean {
+  #copyRow(copier: WasmRowCopier, segment: number, offset: number, size: number, main: number, sub: number, into: RangeRowCollector): boolean {
     if (this.#closed || this.#isInMemory(segment, offset)) return false;
     const file = this.fileOf(segment);
     if (file?.original !== true) return false;
-    const wanted = this.#goesForward(file, offset) ? aheadBytes : size;
+    const wanted = this.#isSequential(file, offset) ? readAheadBytes : size;
     if (!this.#isAhead(file, offset, size) && !this.#readAhead(file, segment, offset, size, wanted)) return false;
     this.#lastFile = file;
     this.#lastEnd = offset + size;
@@ -289,9 +289,9 @@ export class LogStore {
    * Creates the copier when it is first needed, and reads ahead into its memory. A store without
    * range requests never needs it.
    */
-  #useCopier(): RowCopier | undefined {
+  #useCopier(): WasmRowCopier | undefined {
     if (this.#copier === null) {
-      this.#copier = RowCopier.make();
+      this.#copier = WasmRowCopier.make();
       if (this.#copier !== undefined) {
         this.#ahead = this.#copier.input;
         this.#aheadFile = undefined;
@@ -315,26 +315,26 @@ export class LogStore {
     const file = this.fileOf(segment);
     invariant(file !== undefined, 'the segment of a row is there', { segment });
     if (file.original) {
-      const forward = this.#goesForward(file, offset);
+      const forward = this.#isSequential(file, offset);
       this.#lastFile = file;
       this.#lastEnd = offset + size;
-      if (this.#isAhead(file, offset, size) || (forward && this.#readAhead(file, segment, offset, size, aheadBytes))) {
+      if (this.#isAhead(file, offset, size) || (forward && this.#readAhead(file, segment, offset, size, readAheadBytes))) {
         this.#recordAt = offset - this.#aheadFrom;
         this.#recordLent = true;
-        if (isRowOf(this.#ahead, this.#recordAt, size, main, sub)) return this.#ahead;
+        if (matchesRevision(this.#ahead, this.#recordAt, size, main, sub)) return this.#ahead;
       } else {
         const b = Buffer.allocUnsafe(size);
         this.#recordAt = 0;
-        if (file.read(b, offset) === size && isRowOf(b, 0, size, main, sub)) return b;
+        if (file.read(b, offset) === size && matchesRevision(b, 0, size, main, sub)) return b;
       }
       // The next read may succeed.
       this.#aheadFile = undefined;
-      throw new CorruptError({ path: file.path, offset, size, what: `row ${main}.${sub} with a wrong checksum`, revision: { main, sub } });
+      throw new StoreCorruptError({ path: file.path, offset, size, what: `row ${main}.${sub} with a wrong checksum`, revision: { main, sub } });
     }
     const found = this.findIn(file, main, sub);
     if (found === undefined) {
       const what = `row ${main}.${sub} is not there`;
-      throw new CorruptError({ path: file.path, offset: this.#firstDamage(file, main, sub), what, revision: { main, sub } });
+      throw new StoreCorruptError({ path: file.path, offset: this.#firstCorruptOffset(file, main, sub), what, revision: { main, sub } });
     }
     this.#recordAt = found.at;
     this.#recordLent = true;
@@ -347,21 +347,21 @@ export class LogStore {
    */
   #recordLent = false;
 
-  #isAhead(file: LogFile, offset: number, size: number): boolean {
+  #isAhead(file: LogSegmentFile, offset: number, size: number): boolean {
     return file === this.#aheadFile && offset >= this.#aheadFrom && offset + size <= this.#aheadTo;
   }
 
   /** Whether this row follows the one that was read last. */
-  #goesForward(file: LogFile, offset: number): boolean {
-    return file === this.#lastFile && offset >= this.#lastEnd && offset - this.#lastEnd <= aheadGapBytes;
+  #isSequential(file: LogSegmentFile, offset: number): boolean {
+    return file === this.#lastFile && offset >= this.#lastEnd && offset - this.#lastEnd <= readAheadGapBytes;
   }
 
   /**
    * Reads up to `wanted` bytes, beginning with this row. @returns false if the row does not fit, or
    * is not in the file yet
    */
-  #readAhead(file: LogFile, segment: number, offset: number, size: number, wanted: number): boolean {
-    if (size >= aheadBytes) return false;
+  #readAhead(file: LogSegmentFile, segment: number, offset: number, size: number, wanted: number): boolean {
+    if (size >= readAheadBytes) return false;
     let to = Math.min(offset + wanted, file.end);
     // The newest records may not be in the file yet.
     if (this.#memorySegment < segment) return false;
@@ -376,7 +376,7 @@ export class LogStore {
   }
 
   /** The file that contains a revision, if it exists. */
-  fileOfRevision(main: number, sub: number): LogFile | undefined {
+  fileOfRevision(main: number, sub: number): LogSegmentFile | undefined {
     const tail = this.tail;
     if (tail.rows > 0 && (tail.firstMain < main || (tail.firstMain === main && tail.firstSub <= sub))) return tail;
     this.#rowFiles ??= this.files.filter((f) => f !== tail && f.rows > 0);
@@ -385,7 +385,7 @@ export class LogStore {
     let hi = files.length;
     while (lo < hi) {
       const mid = (lo + hi) >>> 1;
-      const f = files[mid] as LogFile;
+      const f = files[mid] as LogSegmentFile;
       if (f.lastMain > main || (f.lastMain === main && f.lastSub >= sub)) hi = mid;
       else lo = mid + 1;
     }
@@ -393,15 +393,15 @@ export class LogStore {
     return f !== undefined && (f.firstMain < main || (f.firstMain === main && f.firstSub <= sub)) ? f : undefined;
   }
 
-  findRevision(main: number, sub: number): { file: LogFile; row: FoundRow } | undefined {
+  findRevision(main: number, sub: number): { file: LogSegmentFile; row: RowLookupResult } | undefined {
     const file = this.fileOfRevision(main, sub);
     if (file === undefined) return undefined;
     const row = this.findIn(file, main, sub);
     return row === undefined ? undefined : { file, row };
   }
 
-  /** @throws CorruptError if the part of the file that should contain the row is damaged */
-  findIn(file: LogFile, main: number, sub: number): FoundRow | undefined {
+  /** @throws StoreCorruptError if the part of the file that should contain the row is damaged */
+  findIn(file: LogSegmentFile, main: number, sub: number): RowLookupResult | undefined {
     if (file.rows === 0 || main < file.firstMain || main > file.lastMain) return undefined;
     const part = file.partOf(main, sub);
     if (part !== undefined) {
@@ -410,10 +410,10 @@ export class LogStore {
         if (row !== undefined || this.#isAbsent) return row;
       } catch (error) {
         // The directory decides, since it has a checksum.
-        if (!(error instanceof CorruptError)) throw error;
+        if (!(error instanceof StoreCorruptError)) throw error;
       }
     }
-    const directory = this.#directoryOf(file);
+    const directory = this.#loadDirectory(file);
     const i = directory.find(main, sub);
     return i < 0 ? undefined : this.#findBetween(file, directory.offset(i, file.end), directory.offset(i + 1, file.end), main, sub);
   }
@@ -421,7 +421,7 @@ export class LogStore {
   /** Whether the last search has found an earlier row, and a later one directly after it. */
   #isAbsent = false;
 
-  #findBetween(file: LogFile, from: number, to: number, main: number, sub: number): FoundRow | undefined {
+  #findBetween(file: LogSegmentFile, from: number, to: number, main: number, sub: number): RowLookupResult | undefined {
     this.#isAbsent = false;
     let isPassed = false;
     let b: Buffer;
@@ -432,23 +432,23 @@ export class LogStore {
       if (file.sealed && to - from <= scratchBytes) {
         b = this.#scratch.subarray(0, to - from);
         const n = file.read(b, from);
-        if (n !== b.length) throw new CorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
-      } else b = this.readStretch(file, from, to);
+        if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
+      } else b = this.readByteRange(file, from, to);
       this.#searched = { file, from, bytes: b };
     }
     let at = 0;
     let isBehind = false;
-    while (at + recordHeader <= b.length) {
+    while (at + recordHeaderBytes <= b.length) {
       const size = b.readUInt32LE(at + 4);
-      if (size < recordHeader || at + size > b.length) break;
-      if (isRow(b[at + 8] as number)) {
-        const m = rowMain(b, at);
-        if (m === main && rowSub(b, at) === sub) {
-          if (!recordIsSound(b, at, b.length)) break;
+      if (size < recordHeaderBytes || at + size > b.length) break;
+      if (isRowRecordType(b[at + 8] as number)) {
+        const m = rowMainRevision(b, at);
+        if (m === main && rowSubRevision(b, at) === sub) {
+          if (!isRecordIntact(b, at, b.length)) break;
           return { bytes: b, at, offset: from + at, size };
         }
         if (m > main) {
-          isBehind = recordIsSound(b, at, b.length);
+          isBehind = isRecordIntact(b, at, b.length);
           break;
         }
         isPassed = true;
@@ -457,17 +457,17 @@ export class LogStore {
     }
     if (isBehind || at === b.length) {
       // The walk has believed records without checking them. One of them may be the row, or hide it.
-      at = damageInPlaceOf(b, at, { main, sub });
+      at = findCorruptionAtRevision(b, at, { main, sub });
       this.#isAbsent = at < 0 && isBehind && isPassed;
       if (at < 0) return undefined;
     }
     // A damaged length has ended the walk, but the row may still follow: search for it.
-    const sound = soundRow(b, main, sub);
+    const sound = findIntactRow(b, main, sub);
     if (sound >= 0) return { bytes: b, at: sound, offset: from + sound, size: b.readUInt32LE(sound + 4) };
-    const { key } = damagedRow(b, at, { from: main, to: main });
+    const { key } = identifyCorruptRow(b, at, { from: main, to: main });
     // The next read may succeed.
     this.#searched = undefined;
-    throw new CorruptError({ path: file.path, offset: from + at, what: 'record with a wrong checksum', revision: { main, sub }, key });
+    throw new StoreCorruptError({ path: file.path, offset: from + at, what: 'record with a wrong checksum', revision: { main, sub }, key });
   }
 
   /**
@@ -475,26 +475,26 @@ export class LogStore {
    * be the wanted row, even if its damaged bytes name another revision. 0 if all records are
    * intact.
    */
-  #firstDamage(file: LogFile, main: number, sub: number): number {
-    const directory = this.#directoryOf(file);
+  #firstCorruptOffset(file: LogSegmentFile, main: number, sub: number): number {
+    const directory = this.#loadDirectory(file);
     const i = directory.find(main, sub);
     if (i < 0) return 0;
     const from = directory.offset(i, file.end);
-    const b = this.readStretch(file, from, directory.offset(i + 1, file.end));
+    const b = this.readByteRange(file, from, directory.offset(i + 1, file.end));
     let at = 0;
-    while (recordIsSound(b, at, b.length)) at += b.readUInt32LE(at + 4);
+    while (isRecordIntact(b, at, b.length)) at += b.readUInt32LE(at + 4);
     return at === b.length ? 0 : from + at;
   }
 
   /** Discards all bytes that were read from a file, because it has changed. */
-  forgetRead(file: LogFile): void {
+  forgetRead(file: LogSegmentFile): void {
     if (this.#searched?.file === file) this.#searched = undefined;
     if (this.#aheadFile === file) this.#aheadFile = undefined;
     file.sum = undefined;
   }
 
   /** Whether all bytes before `to` are in the file, and no write of them is pending. */
-  isWritten(file: LogFile, to: number): boolean {
+  isWritten(file: LogSegmentFile, to: number): boolean {
     return this.chunks.every((c) => c.file !== file || c.base >= to || (c.underWay === 0 && c.submitted === c.used));
   }
 
@@ -502,7 +502,7 @@ export class LogStore {
    * Reads bytes [from, to) of a segment from memory or from the file. In the latter case, uses
    * `into` if they fit.
    */
-  readStretch(file: LogFile, from: number, to: number, into?: Buffer): Buffer {
+  readByteRange(file: LogSegmentFile, from: number, to: number, into?: Buffer): Buffer {
     if (!file.sealed || this.#memorySegment < Infinity) {
       const m = file.original ? this.fromMemory(file.first, from) : undefined;
       if (m !== undefined && m.at + to - from <= m.chunk.used) return m.chunk.bytes.subarray(m.at, m.at + to - from);
@@ -510,11 +510,11 @@ export class LogStore {
     }
     const b = into !== undefined && into.length >= to - from ? into.subarray(0, to - from) : Buffer.allocUnsafeSlow(to - from);
     const n = file.read(b, from);
-    if (n !== b.length) throw new CorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
+    if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file cut short' });
     return b;
   }
 
-  #assemble(file: LogFile, from: number, to: number): Buffer {
+  #assemble(file: LogSegmentFile, from: number, to: number): Buffer {
     const out = Buffer.allocUnsafeSlow(to - from);
     let o = from;
     while (o < to) {
@@ -531,51 +531,51 @@ export class LogStore {
             break;
           }
         const n = file.read(out.subarray(o - from, stop - from), o);
-        if (n !== stop - o) throw new CorruptError({ path: file.path, offset: o + n, what: 'file cut short' });
+        if (n !== stop - o) throw new StoreCorruptError({ path: file.path, offset: o + n, what: 'file cut short' });
         o = stop;
       }
     }
     return out;
   }
 
-  #directoryOf(file: LogFile): ReturnType<LogFile['directory']> {
+  #loadDirectory(file: LogSegmentFile): ReturnType<LogSegmentFile['directory']> {
     if (!file.hasDirectory) this.#countDirectory(file);
     return file.directory();
   }
 
-  #countDirectory(file: LogFile): void {
+  #countDirectory(file: LogSegmentFile): void {
     this.#loaded.push(file);
-    if (this.#loaded.length > directoriesMax) this.#loaded.shift()?.dropDirectory();
+    if (this.#loaded.length > cachedRowDirectoriesMax) this.#loaded.shift()?.dropDirectory();
   }
 
-  /** See `LogFile.finished`. The file has its directory in the footer now, so that it need not stay in memory. */
-  finished(file: LogFile, readers: SegmentReaders): void {
+  /** See `LogSegmentFile.finished`. The file has its directory in the footer now, so that it need not stay in memory. */
+  finished(file: LogSegmentFile, readers: SegmentReaderPool): void {
     file.finished(readers);
     this.#countDirectory(file);
   }
 
-  directoryOf(file: LogFile): ReturnType<LogFile['directory']> {
-    return this.#directoryOf(file);
+  directoryOf(file: LogSegmentFile): ReturnType<LogSegmentFile['directory']> {
+    return this.#loadDirectory(file);
   }
 
   // Dead rows.
 
   /** Marks a row as dead. @returns false if it already was */
-  markDead(file: LogFile, offset: number, size: number): boolean {
+  markDead(file: LogSegmentFile, offset: number, size: number): boolean {
     const bit = offset >>> bitShift;
-    const stretch = Math.floor(bit / bitmapBits);
+    const stretch = Math.floor(bit / bitsPerBitmapPage);
     while (file.bitmaps.length <= stretch) file.bitmaps.push(0);
     this.#pages.beginOp();
     let page = file.bitmaps[stretch] as number;
     if (this.snapshots.size > 0) this.#keepBits(file, stretch);
     if (page === 0) {
-      page = this.#pages.allocate(pageType.bitmap);
+      page = this.#pages.allocate(indexPageType.bitmap);
       file.bitmaps[stretch] = page;
     }
     const f = this.#pages.touch(page);
-    const b = this.#pages.chunks[frameChunk(f)] as Buffer;
-    const i = bit - stretch * bitmapBits;
-    const o = frameBase(f) + pageHeader + (i >>> 3);
+    const b = this.#pages.chunks[cacheFrameChunk(f)] as Buffer;
+    const i = bit - stretch * bitsPerBitmapPage;
+    const o = cacheFrameOffset(f) + indexPageHeaderBytes + (i >>> 3);
     const mask = 1 << (i & 7);
     if (((b[o] as number) & mask) !== 0) return false;
     b[o] = (b[o] as number) | mask;
@@ -583,28 +583,28 @@ export class LogStore {
     return true;
   }
 
-  isDead(file: LogFile, offset: number): boolean {
+  isDead(file: LogSegmentFile, offset: number): boolean {
     const bit = offset >>> bitShift;
-    const stretch = Math.floor(bit / bitmapBits);
+    const stretch = Math.floor(bit / bitsPerBitmapPage);
     const page = file.bitmaps[stretch] ?? 0;
     if (page === 0) return false;
     this.#pages.beginOp();
     const f = this.#pages.fetch(page);
-    const i = bit - stretch * bitmapBits;
-    return (((this.#pages.chunks[frameChunk(f)] as Buffer)[frameBase(f) + pageHeader + (i >>> 3)] as number) & (1 << (i & 7))) !== 0;
+    const i = bit - stretch * bitsPerBitmapPage;
+    return (((this.#pages.chunks[cacheFrameChunk(f)] as Buffer)[cacheFrameOffset(f) + indexPageHeaderBytes + (i >>> 3)] as number) & (1 << (i & 7))) !== 0;
   }
 
   /** A copy of the marks for one stretch of a file; undefined if no row there is dead. */
-  copyBits(file: LogFile, stretch: number): Uint8Array | undefined {
+  copyBits(file: LogSegmentFile, stretch: number): Uint8Array | undefined {
     const page = file.bitmaps[stretch] ?? 0;
     if (page === 0) return undefined;
     this.#pages.beginOp();
     const f = this.#pages.fetch(page);
-    const base = frameBase(f) + pageHeader;
-    return new Uint8Array((this.#pages.chunks[frameChunk(f)] as Buffer).subarray(base, base + bitmapBits / 8));
+    const base = cacheFrameOffset(f) + indexPageHeaderBytes;
+    return new Uint8Array((this.#pages.chunks[cacheFrameChunk(f)] as Buffer).subarray(base, base + bitsPerBitmapPage / 8));
   }
 
-  freeBits(file: LogFile): void {
+  freeBits(file: LogSegmentFile): void {
     for (let s = 0; s < file.bitmaps.length; s++) {
       this.#keepBits(file, s);
       const page = file.bitmaps[s] as number;
@@ -613,7 +613,7 @@ export class LogStore {
     file.bitmaps = [];
   }
 
-  #keepBits(file: LogFile, stretch: number): void {
+  #keepBits(file: LogSegmentFile, stretch: number): void {
     for (const s of this.snapshots) s.keepBits(file, stretch);
   }
 
@@ -632,24 +632,24 @@ export class LogStore {
   }
 
   /** Keeps all files of this moment on the disk until `unpin`. */
-  pin(): readonly LogFile[] {
+  pin(): readonly LogSegmentFile[] {
     for (const file of this.files) file.pins++;
     return [...this.files];
   }
 
-  unpin(files: readonly LogFile[]): void {
+  unpin(files: readonly LogSegmentFile[]): void {
     for (const file of files) this.#unpin(file);
   }
 
-  #unpin(file: LogFile): void {
+  #unpin(file: LogSegmentFile): void {
     file.pins--;
     if (file.pins === 0 && file.retired) this.#drop(file);
   }
 
   /** Replaces files by a rewritten one. */
-  replace(old: readonly LogFile[], by: LogFile): void {
+  replace(old: readonly LogSegmentFile[], by: LogSegmentFile): void {
     for (const f of old) this.freeBits(f);
-    const at = this.files.indexOf(old[0] as LogFile);
+    const at = this.files.indexOf(old[0] as LogSegmentFile);
     this.files.splice(at, old.length, by);
     this.#rowFiles = undefined;
     this.#lastOf = undefined;
@@ -660,19 +660,19 @@ export class LogStore {
     }
   }
 
-  #drop(file: LogFile): void {
+  #drop(file: LogSegmentFile): void {
     if (this.#searched?.file === file) this.#searched = undefined;
     this.#retired.delete(file);
-    this.#gone(file);
+    this.#onFileDropped(file);
   }
 }
 
-function isRowOf(b: Buffer, at: number, size: number, main: number, sub: number): boolean {
+function matchesRevision(b: Buffer, at: number, size: number, main: number, sub: number): boolean {
   return (
     b.readUInt32LE(at + 4) === size &&
     crc32c(0, b, at + 4, at + size) === b.readUInt32LE(at) &&
-    isRow(b[at + 8] as number) &&
-    rowMain(b, at) === main &&
-    rowSub(b, at) === sub
+    isRowRecordType(b[at + 8] as number) &&
+    rowMainRevision(b, at) === main &&
+    rowSubRevision(b, at) === sub
   );
 }

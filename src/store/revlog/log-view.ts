@@ -4,14 +4,14 @@
  */
 import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
-import type { Backend, BackendView, BucketName, RowScan, ScanOptions } from '../backend.ts';
-import { bucketNumber } from '../bucket-numbers.ts';
+import type { Backend, BackendView, BucketName, RowScan, RowScanOptions } from '../backend.ts';
+import { bucketNameToNumber } from '../bucket-numbers.ts';
 import type { LogScan, LogSnapshot } from './log-scan.ts';
-import { confStateJson, encodeMetaIndex } from './meta.ts';
+import { encodeConfStateJson, encodeMetaIndex } from './meta.ts';
 
-export type ViewScanOptions = ScanOptions & { readonly lent?: boolean; readonly from?: number };
+export type ViewScanOptions = RowScanOptions & { readonly lent?: boolean; readonly from?: number };
 
-export interface ViewedBackend extends Pick<Backend, 'consistentIndex' | 'consistentTerm' | 'confState' | 'entries'> {
+export interface BucketEntrySource extends Pick<Backend, 'consistentIndex' | 'consistentTerm' | 'confState' | 'entries'> {
   /**
    * Entries of a bucket other than meta, beginning with a key, about `bytesMax` in size. `next`:
    * the key with which to continue; undefined at the end.
@@ -24,19 +24,19 @@ export interface ViewedBackend extends Pick<Backend, 'consistentIndex' | 'consis
 }
 
 /** Adds the meta keys that the commit record stores. */
-export function withMeta(
+export function withCommitMetaKeys(
   list: [Uint8Array, Uint8Array][],
   state: { readonly consistentIndex: number; readonly consistentTerm: number; readonly confState: ConfState | undefined },
 ): [Uint8Array, Uint8Array][] {
   const own: [Uint8Array, Uint8Array][] = [];
-  if (state.confState !== undefined) own.push([Buffer.from('confState', 'latin1'), confStateJson(state.confState)]);
+  if (state.confState !== undefined) own.push([Buffer.from('confState', 'latin1'), encodeConfStateJson(state.confState)]);
   if (state.consistentIndex > 0) own.push([Buffer.from('consistent_index', 'latin1'), encodeMetaIndex(state.consistentIndex)]);
   if (state.consistentTerm > 0) own.push([Buffer.from('term', 'latin1'), encodeMetaIndex(state.consistentTerm)]);
   return [...list, ...own].sort((a, b) => Buffer.compare(a[0], b[0]));
 }
 
-export class LogView implements BackendView {
-  readonly #backend: ViewedBackend;
+export class LogBackendView implements BackendView {
+  readonly #backend: BucketEntrySource;
   readonly #scan: (options: ViewScanOptions | undefined) => LogScan;
   readonly #snapshot: LogSnapshot;
   readonly #onRelease: () => void;
@@ -49,7 +49,7 @@ export class LogView implements BackendView {
   #released = false;
 
   constructor(
-    backend: ViewedBackend,
+    backend: BucketEntrySource,
     scan: (options: ViewScanOptions | undefined) => LogScan,
     snapshot: LogSnapshot,
     rowCount: number,
@@ -74,7 +74,7 @@ export class LogView implements BackendView {
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
     invariant(!this.#released, 'the view is held');
     let list = this.#backend.entries(bucket);
-    const former = this.#former.get(bucketNumber(bucket));
+    const former = this.#former.get(bucketNameToNumber(bucket));
     const own = new Set(bucket === 'meta' ? ['consistent_index', 'term', 'confState'] : []);
     if (own.size > 0) list = list.filter(([k]) => !own.has(Buffer.from(k).latin1Slice()));
     if (former !== undefined) {
@@ -82,7 +82,7 @@ export class LogView implements BackendView {
       for (const { key, value } of former.values()) if (value !== undefined) list.push([key, value]);
       list.sort((a, b) => Buffer.compare(a[0], b[0]));
     }
-    return own.size > 0 ? withMeta(list, this) : list;
+    return own.size > 0 ? withCommitMetaKeys(list, this) : list;
   }
 
   entriesFrom(
@@ -94,7 +94,7 @@ export class LogView implements BackendView {
     this.#snapshot.wasRead = true;
     if (bucket === 'meta') return { entries: this.entries(bucket), next: undefined };
     const { entries, next } = this.#backend.entriesFrom(bucket, from, bytesMax);
-    const former = this.#former.get(bucketNumber(bucket));
+    const former = this.#former.get(bucketNameToNumber(bucket));
     if (former === undefined) return { entries, next };
     const list = entries.filter(([k]) => !former.has(Buffer.from(k).latin1Slice()));
     for (const { key, value } of former.values())

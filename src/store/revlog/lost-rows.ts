@@ -4,43 +4,43 @@
  * sorted by key. So it is read completely, in slices.
  */
 import type { Clock } from '../../base/clock.ts';
-import { CorruptError } from '../backend.ts';
-import { firstVersion, type KeyedVersion, type KeyIndex } from '../index/key-index.ts';
-import type { LogFile } from './log-file.ts';
-import type { LogStore } from './log-store.ts';
+import { StoreCorruptError } from '../backend.ts';
+import { firstKeyIndexPosition, type IndexVersionWithKey, type KeyIndex } from '../index/key-index.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { SegmentStore } from './log-store.ts';
 
 /**
  * Longest time that a slice holds the event loop, ms, and the versions between two looks at the
  * clock.
  */
 const sliceMs = 1;
-const versionsPerLook = 500;
+const versionsPerClockCheck = 500;
 /** Searched stretches that are remembered. */
-const stretchesMax = 1000;
+const searchedRangesMax = 1000;
 
-export interface LostRowsOptions {
+export interface LostRowFinderOptions {
   readonly clock: Clock;
-  readonly log: LogStore;
+  readonly log: SegmentStore;
   readonly index: Pick<KeyIndex, 'versionsOf' | 'find'>;
   readonly isDisposed: () => boolean;
 }
 
-export class LostRows {
-  readonly #options: LostRowsOptions;
+export class LostRowFinder {
+  readonly #options: LostRowFinderOptions;
   /** The rows between two entries of a file's directory. */
-  readonly #stretches = new Map<string, readonly KeyedVersion[]>();
+  readonly #searchedRanges = new Map<string, readonly IndexVersionWithKey[]>();
   #isBusy = false;
 
-  constructor(options: LostRowsOptions) {
+  constructor(options: LostRowFinderOptions) {
     this.#options = options;
   }
 
   /**
    * Returns the rows in and near a damaged place that cannot be read, but are needed. If there are
    * none, scans skip the place. @returns undefined if this is not known yet: read again soon, and
-   * call this again if needed. @throws CorruptError when the file's directory is lost as well
+   * call this again if needed. @throws StoreCorruptError when the file's directory is lost as well
    */
-  near({ path, offset, size = 0 }: CorruptError): readonly CorruptError[] | undefined {
+  near({ path, offset, size = 0 }: StoreCorruptError): readonly StoreCorruptError[] | undefined {
     const { log } = this.#options;
     const file = log.files.find((f) => f.path === path);
     // The file was rewritten, so the next read uses the new one.
@@ -50,12 +50,12 @@ export class LostRows {
     const isLast = behind === directory.count;
     // Rows may still be added behind the last entry.
     const stretch = `${path}:${behind}:${isLast ? file.rows : ''}`;
-    const rows = this.#stretches.get(stretch);
+    const rows = this.#searchedRanges.get(stretch);
     if (rows === undefined) {
       this.#search(stretch, { from: behind === 0 ? 0 : directory.main(behind - 1), to: isLast ? Infinity : directory.main(behind) });
       return undefined;
     }
-    const lost = rows.flatMap((row) => this.#damageOf(row) ?? []);
+    const lost = rows.flatMap((row) => this.#checkRow(row) ?? []);
     if (lost.length > 0) return lost;
     // A sector can fail once and be readable afterwards. The scan that met it has missed its rows.
     if (rows.some((row) => this.#isWithin(row, file, offset, offset + size))) return undefined;
@@ -64,14 +64,14 @@ export class LostRows {
   }
 
   /** Whether a row that is needed overlaps the bytes [from, to) of a file, or may do so. */
-  #isWithin({ key, version }: KeyedVersion, file: LogFile, from: number, to: number): boolean {
+  #isWithin({ key, version }: IndexVersionWithKey, file: LogSegmentFile, from: number, to: number): boolean {
     const { log, index } = this.#options;
     if (log.fileOf(version.segment) !== file || index.find(key, version) === undefined) return false;
     try {
       const offset = file.original ? version.position : log.findIn(file, version.main, version.sub)?.offset;
       return offset === undefined || (offset < to && offset + version.size > from);
     } catch (error) {
-      if (error instanceof CorruptError) return true;
+      if (error instanceof StoreCorruptError) return true;
       throw error;
     }
   }
@@ -80,23 +80,23 @@ export class LostRows {
     if (this.#isBusy) return;
     this.#isBusy = true;
     const { clock, index, isDisposed } = this.#options;
-    const found: KeyedVersion[] = [];
-    let place: typeof firstVersion | undefined = firstVersion;
+    const found: IndexVersionWithKey[] = [];
+    let place: typeof firstKeyIndexPosition | undefined = firstKeyIndexPosition;
     const slice = (): void => {
       if (isDisposed()) return;
       const until = clock.mono() + sliceMs;
       do {
-        place = index.versionsOf(mains, place ?? firstVersion, versionsPerLook, found);
+        place = index.versionsOf(mains, place ?? firstKeyIndexPosition, versionsPerClockCheck, found);
       } while (place !== undefined && clock.mono() < until);
       if (place !== undefined) return clock.defer(slice);
       this.#isBusy = false;
-      if (this.#stretches.size >= stretchesMax) this.#stretches.clear();
-      this.#stretches.set(stretch, found);
+      if (this.#searchedRanges.size >= searchedRangesMax) this.#searchedRanges.clear();
+      this.#searchedRanges.set(stretch, found);
     };
     clock.defer(slice);
   }
 
-  #damageOf({ key, version }: KeyedVersion): CorruptError | undefined {
+  #checkRow({ key, version }: IndexVersionWithKey): StoreCorruptError | undefined {
     const { log, index } = this.#options;
     // A compaction may have removed this version since.
     if (index.find(key, version) === undefined) return undefined;
@@ -104,7 +104,7 @@ export class LostRows {
       log.readRow(version.segment, version.position, version.size, version.main, version.sub);
       return undefined;
     } catch (error) {
-      if (error instanceof CorruptError) return error;
+      if (error instanceof StoreCorruptError) return error;
       throw error;
     }
   }

@@ -13,7 +13,7 @@ export function decodeMetaIndex(b: Uint8Array): number {
 }
 
 /** JSON as etcd writes it: ids as plain numbers, empty lists left out. */
-export function confStateJson(c: ConfState): Buffer {
+export function encodeConfStateJson(c: ConfState): Buffer {
   const list = (name: string, ids: readonly MemberId[]): string[] => (ids.length === 0 ? [] : [`"${name}":[${ids.join(',')}]`]);
   const parts = [
     ...list('voters', c.voters),
@@ -26,7 +26,7 @@ export function confStateJson(c: ConfState): Buffer {
 }
 
 /** Reads the ids from the text, since JavaScript numbers cannot represent them. */
-export function parseConfState(json: Uint8Array): ConfState {
+export function parseConfStateJson(json: Uint8Array): ConfState {
   const text = Buffer.from(json).toString('utf8');
   const list = (name: string): MemberId[] => {
     const m = new RegExp(`"${name}"\\s*:\\s*\\[([^\\]]*)\\]`).exec(text);

@@ -5,29 +5,29 @@
  */
 import type { Timer } from '../../base/clock.ts';
 import type { DiskThread } from '../../base/disk.ts';
-import type { OldRows, TakeRevision } from '../backend.ts';
-import { Cell } from '../index/cell.ts';
-import { cellFlag, countAt, pageBytes, pageHeader, pageType, slotBytes, typeAt } from '../index/page-format.ts';
-import { blockPages, type HeldCheckpoint, holdCheckpoint, isSoundBlock, pagesBySlot } from './held-checkpoint.ts';
-import type { StoreParts } from './store-parts.ts';
+import type { OldRevisionScan, RevisionVisitor } from '../backend.ts';
+import { LeafCellView } from '../index/cell.ts';
+import { indexCellFlag, cellCountOffset, indexPageBytes, indexPageHeaderBytes, indexPageType, cellSlotBytes, pageTypeOffset } from '../index/page-format.ts';
+import { pagesPerReadBlock, type PinnedCheckpoint, pinCheckpoint, isPageBlockIntact, mapSlotsToPages } from './held-checkpoint.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /** Longest time for which a reader keeps the index from using its old pages again, ms. */
-export const heldMsMax = 10 * 60_000;
+export const pinnedMsMax = 10 * 60_000;
 
-type Parts = Pick<StoreParts, 'disk' | 'dir' | 'clock' | 'pages' | 'checkpoints' | 'isDisposed'>;
+type OldRowsDependencies = Pick<StoreComponents, 'disk' | 'dir' | 'clock' | 'pages' | 'checkpoints' | 'isDisposed'>;
 
 /** Undefined if the index cannot be written or read now. */
-export async function openOldRows(parts: Parts, below: number): Promise<OldRows | undefined> {
+export async function openOldRows(parts: OldRowsDependencies, below: number): Promise<OldRevisionScan | undefined> {
   if (parts.isDisposed) return undefined;
   const written = await parts.checkpoints.next(false).catch(() => undefined);
-  const held = written === undefined || parts.isDisposed ? undefined : holdCheckpoint(parts.disk, parts.dir, parts.pages);
+  const held = written === undefined || parts.isDisposed ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
   held?.descriptor.close();
   return held === undefined ? undefined : new IndexedRows(parts, held, below);
 }
 
-class IndexedRows extends Cell implements OldRows {
-  readonly #parts: Parts;
-  readonly #held: HeldCheckpoint;
+class IndexedRows extends LeafCellView implements OldRevisionScan {
+  readonly #parts: OldRowsDependencies;
+  readonly #pinned: PinnedCheckpoint;
   readonly #below: number;
   readonly #pageIn: Uint32Array;
   readonly #thread: DiskThread;
@@ -36,28 +36,28 @@ class IndexedRows extends Cell implements OldRows {
   #slot = 0;
   #released = false;
 
-  constructor(parts: Parts, held: HeldCheckpoint, below: number) {
+  constructor(parts: OldRowsDependencies, held: PinnedCheckpoint, below: number) {
     super();
     this.#parts = parts;
-    this.#held = held;
+    this.#pinned = held;
     this.#below = below;
-    this.#pageIn = pagesBySlot(held.table);
+    this.#pageIn = mapSlotsToPages(held.table);
     this.#thread = parts.disk.thread('old-rows');
-    this.#limit = parts.clock.after(heldMsMax, () => this.release());
-    this.bytes = Buffer.allocUnsafeSlow(blockPages * pageBytes);
+    this.#limit = parts.clock.after(pinnedMsMax, () => this.release());
+    this.bytes = Buffer.allocUnsafeSlow(pagesPerReadBlock * indexPageBytes);
     this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   }
 
-  async next(take: TakeRevision): ReturnType<OldRows['next']> {
+  async next(take: RevisionVisitor): ReturnType<OldRevisionScan['next']> {
     while (this.#pageIn[this.#slot] === 0) this.#slot++;
-    const pages = this.#pageIn.subarray(this.#slot, this.#slot + blockPages);
+    const pages = this.#pageIn.subarray(this.#slot, this.#slot + pagesPerReadBlock);
     if (pages.length === 0) return 'end';
-    const block = this.bytes.subarray(0, pages.length * pageBytes);
+    const block = this.bytes.subarray(0, pages.length * indexPageBytes);
     if (this.#released) return 'expired';
-    if (!(await this.#read(block)) || !isSoundBlock(block, pages, this.#held.table)) return 'failed';
+    if (!(await this.#read(block)) || !isPageBlockIntact(block, pages, this.#pinned.table)) return 'failed';
     this.#slot += pages.length;
-    const isLeaf = (i: number): boolean => pages[i] !== 0 && block[i * pageBytes + typeAt] === pageType.leaf;
-    for (let i = 0; i < pages.length; i++) if (isLeaf(i) && !this.#list(i * pageBytes, take)) return 'failed';
+    const isLeaf = (i: number): boolean => pages[i] !== 0 && block[i * indexPageBytes + pageTypeOffset] === indexPageType.leaf;
+    for (let i = 0; i < pages.length; i++) if (isLeaf(i) && !this.#list(i * indexPageBytes, take)) return 'failed';
     return 'more';
   }
 
@@ -66,29 +66,29 @@ class IndexedRows extends Cell implements OldRows {
     this.#released = true;
     this.#limit.cancel();
     this.#thread.close();
-    this.#held.pagesFile.close();
+    this.#pinned.pagesFile.close();
     this.#parts.pages.unpin();
   }
 
   #read(into: Buffer): Promise<boolean> {
-    const read = { kind: 'read', file: this.#held.pagesFile, into, position: this.#slot * pageBytes } as const;
+    const read = { kind: 'read', file: this.#pinned.pagesFile, into, position: this.#slot * indexPageBytes } as const;
     return new Promise((resolve) => this.#thread.submit([read], (error) => resolve(error === undefined)));
   }
 
   /** @returns false if the leaf shows a row that the compaction should have removed */
-  #list(page: number, take: TakeRevision): boolean {
+  #list(page: number, take: RevisionVisitor): boolean {
     const { view } = this;
-    const end = page + pageHeader + slotBytes * view.getUint16(page + countAt, true);
+    const end = page + indexPageHeaderBytes + cellSlotBytes * view.getUint16(page + cellCountOffset, true);
     /** Whether the key has another row below the revision: a newer one, or one in an older tree. */
     let hasOther = false;
-    for (let slot = page + pageHeader; slot < end; slot += slotBytes) {
+    for (let slot = page + indexPageHeaderBytes; slot < end; slot += cellSlotBytes) {
       this.cell = page + view.getUint16(slot, true);
       const { flags, main } = this;
       // The trees of leases and small buckets have no revisions.
       if (main === 0) return true;
-      if (flags & cellFlag.newest) hasOther = (flags & cellFlag.olderLive) !== 0;
+      if (flags & indexCellFlag.newest) hasOther = (flags & indexCellFlag.olderLive) !== 0;
       if (main >= this.#below) continue;
-      if (hasOther || flags & cellFlag.tombstone) return false;
+      if (hasOther || flags & indexCellFlag.tombstone) return false;
       hasOther = true;
       take(main, this.sub);
     }

@@ -1,10 +1,10 @@
 /** Versions that died since the last commit, collected so that many share a record. */
-import { encodeKills, killBytes, writeKill } from './format.ts';
+import { encodeKillRecord, killEntryBytes, writeKillEntry } from './format.ts';
 
 /** Bytes of one record. */
-const bytesMax = 4000 * killBytes;
+const bytesMax = 4000 * killEntryBytes;
 
-export class PendingKills {
+export class KillRecordBuffer {
   readonly #bytes = Buffer.allocUnsafeSlow(bytesMax);
   #used = 0;
 
@@ -13,20 +13,20 @@ export class PendingKills {
   }
 
   add(main: number, sub: number): void {
-    writeKill(this.#bytes, this.#used, main, sub);
-    this.#used += killBytes;
+    writeKillEntry(this.#bytes, this.#used, main, sub);
+    this.#used += killEntryBytes;
   }
 
   /** Returns all of them as one record; undefined if there are none. */
   take(): Buffer | undefined {
     if (this.#used === 0) return undefined;
-    const record = encodeKills(this.#bytes, this.#used);
+    const record = encodeKillRecord(this.#bytes, this.#used);
     this.#used = 0;
     return record;
   }
 
   each(visit: (main: number, sub: number) => void): void {
-    for (let o = 0; o < this.#used; o += killBytes)
+    for (let o = 0; o < this.#used; o += killEntryBytes)
       visit(this.#bytes.readUInt16LE(o + 4) * 4294967296 + this.#bytes.readUInt32LE(o), this.#bytes.readUInt32LE(o + 6));
   }
 }

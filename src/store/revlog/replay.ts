@@ -4,60 +4,60 @@
  * lost, and they are reported.
  */
 import { copyBytes } from '../../base/bytes.ts';
-import { uncachedBytesMin } from '../../base/disk.ts';
-import { type BucketName, bucketNames, CorruptError } from '../backend.ts';
-import { bucketNumber } from '../bucket-numbers.ts';
-import { firstVersion, type KeyedVersion } from '../index/key-index.ts';
+import { pageCacheBypassBytesMin } from '../../base/disk.ts';
+import { type BucketName, bucketNames, StoreCorruptError } from '../backend.ts';
+import { bucketNameToNumber } from '../bucket-numbers.ts';
+import { firstKeyIndexPosition, type IndexVersionWithKey } from '../index/key-index.ts';
 import { IndexPageError } from '../index/page-format.ts';
-import { entryBytes } from './bolt-size.ts';
+import { boltBucketEntryBytes } from './bolt-size.ts';
 import type { CheckpointState } from './checkpoint.ts';
-import { checkpointBytesTimes } from './checkpoint-schedule.ts';
+import { checkpointBytesFactorMax } from './checkpoint-schedule.ts';
 import {
-  decodeChange,
-  decodeCommit,
-  decodeImage,
-  eachKill,
+  decodeBucketChange,
+  decodeCommitRecord,
+  decodeBucketImage,
+  forEachKilledRevision,
   headerRecordBytes,
-  isRow,
-  keyValueFields,
+  isRowRecordType,
+  readKeyValueFields,
   type KeyValueFields,
   type LogPosition,
-  recordHeader,
-  recordType,
-  rowMain,
-  rowSub,
+  recordHeaderBytes,
+  revlogRecordType,
+  rowMainRevision,
+  rowSubRevision,
   rowValue,
   rowValueStart,
 } from './format.ts';
-import { IndexLoad } from './index-load.ts';
-import { type LogFile, RowDirectory, type TakeDamaged, walkRecords } from './log-file.ts';
-import { subAny } from './log-state.ts';
-import type { LogStore } from './log-store.ts';
-import { asideName } from './open-log.ts';
-import { findTail, readCommit } from './recovery.ts';
-import { RowCopier } from './row-copier.ts';
-import { RowReader } from './row-reader.ts';
-import { firstRowBytes, isOneRecord, nextInReplay, rowBetween, wasCommit } from './salvage.ts';
+import { IndexBulkLoader } from './index-load.ts';
+import { type LogSegmentFile, RowDirectory, type CorruptRecordHandler, walkSegmentRecords } from './log-file.ts';
+import { unknownSubRevision } from './log-state.ts';
+import type { SegmentStore } from './log-store.ts';
+import { findQuarantinePath } from './open-log.ts';
+import { findLogTail, readCommitRecord } from './recovery.ts';
+import { WasmRowCopier } from './row-copier.ts';
+import { RowRecordReader } from './row-reader.ts';
+import { firstCorruptRowBytes, isSingleCorruptRecord, findReplayResumeOffset, identifyRowByNeighbors, looksLikeCommitRecord } from './salvage.ts';
 import { RevisionSet } from './revision-set.ts';
-import { sharedBatchBytes, type SegmentRows } from './segment-rows.ts';
-import { type ReadPart, SharedSegments } from './shared-segments.ts';
-import type { StoreParts } from './store-parts.ts';
-import { UnplacedDead } from './unplaced-dead.ts';
-import { withoutWrongByte } from './wrong-byte.ts';
+import { workerSortBatchBytes, type SegmentScanResult } from './segment-rows.ts';
+import { type ScannedSegmentRange, ParallelSegmentScan } from './shared-segments.ts';
+import type { StoreComponents } from './store-parts.ts';
+import { UnmarkedDeadRows } from './unplaced-dead.ts';
+import { correctSingleByteError } from './wrong-byte.ts';
 
 /** Interval between log lines about the progress of a new index, ms. */
-const tellMs = 5000;
+const progressLogIntervalMs = 5000;
 /** Number of rows after which the time is looked at. */
-const rowsPerLook = 64 * 1024;
+const rowsPerClockCheck = 64 * 1024;
 /** Number of main revisions whose keys one search of the index collects: more than a bad sector holds. */
 const searchedMains = 4096;
 
 /** What the new index gets in the end, and what reads the log. */
-interface Building {
-  readonly load: IndexLoad;
+interface IndexBuildState {
+  readonly load: IndexBulkLoader;
   readonly killed: RevisionSet;
-  readonly copier: RowCopier | undefined;
-  readonly row: RowReader;
+  readonly copier: WasmRowCopier | undefined;
+  readonly row: RowRecordReader;
 }
 
 export interface TornTail {
@@ -66,12 +66,12 @@ export interface TornTail {
   readonly bytes: number;
 }
 
-export class Replay {
-  readonly #parts: StoreParts;
+export class LogReplay {
+  readonly #parts: StoreComponents;
   /** The position up to which the log was durable when the index was last written. */
   readonly #knownDurable: LogPosition;
   /** Rows that were found damaged when the log was read; only with `opensDamaged`. */
-  readonly damaged: CorruptError[] = [];
+  readonly damaged: StoreCorruptError[] = [];
   /**
    * Buckets whose content is incomplete because of such damage: it does not match the last commit.
    */
@@ -86,16 +86,16 @@ export class Replay {
   /** The last segment with a damaged record that could not be identified; 0 = none. */
   #lostUpTo = 0;
   /** While the whole log is read: collects what the index gets in the end. */
-  #building: Building | undefined;
+  #building: IndexBuildState | undefined;
   /** Keys by revision, for each search of the index by its first main revision. */
   readonly #searched = new Map<number, ReadonlyMap<string, Uint8Array>>();
 
-  #told: number;
+  #loggedAtMs: number;
 
-  constructor(parts: StoreParts, knownDurable: LogPosition) {
+  constructor(parts: StoreComponents, knownDurable: LogPosition) {
     this.#parts = parts;
     this.#knownDurable = knownDurable;
-    this.#told = parts.clock.mono();
+    this.#loggedAtMs = parts.clock.mono();
   }
 
   /**
@@ -106,12 +106,12 @@ export class Replay {
     const { log, state, pages, dir, options } = this.#parts;
     const { end } = checkpoint;
     const shown = log.fileOf(end.segment);
-    const commit = shown !== undefined && shown.original ? readCommit(shown, checkpoint.at) : undefined;
+    const commit = shown !== undefined && shown.original ? readCommitRecord(shown, checkpoint.at) : undefined;
     if (commit === undefined && options.opensDamaged === true && shown?.original === true && shown.file.size() >= end.offset)
       throw new IndexPageError({ path: shown.path, offset: checkpoint.at.offset, what: 'the commit that the index shows is damaged' });
     if (shown === undefined || commit === undefined || commit.number !== checkpoint.commit) {
       const path = shown?.path ?? dir;
-      throw new CorruptError({
+      throw new StoreCorruptError({
         path,
         offset: checkpoint.at.offset,
         what: `the log does not have commit ${checkpoint.commit}, which the index shows`,
@@ -123,7 +123,7 @@ export class Replay {
       if (now !== undefined && now.first === f.first && now.last === f.last && now.header.generation === f.generation) {
         now.bitmaps = [...f.bitmaps];
         now.deadBytes = f.deadBytes;
-        if (f.unplacedDead !== undefined) now.unplacedDead = new UnplacedDead(f.unplacedDead);
+        if (f.unplacedDead !== undefined) now.unplacedDead = new UnmarkedDeadRows(f.unplacedDead);
       } else for (const page of f.bitmaps) if (page !== 0) pages.free(page);
     }
     for (const f of log.files) {
@@ -139,7 +139,7 @@ export class Replay {
     state.firstReplacing = checkpoint.firstReplacing ?? 1;
     this.#versions = commit.liveRows;
     this.#last.main = commit.lastMain;
-    this.#last.sub = subAny;
+    this.#last.sub = unknownSubRevision;
     this.#from(end);
   }
 
@@ -155,15 +155,15 @@ export class Replay {
     this.#readTail(tail, tail.first === start.segment ? start.offset : headerRecordBytes);
   }
 
-  #readTail(tail: LogFile, from: number): void {
+  #readTail(tail: LogSegmentFile, from: number): void {
     const { disk, dir, options, state, checkpoints, commits } = this.#parts;
-    const passOver: TakeDamaged = (_b, _at, offset) => nextInReplay(tail, offset, tail.file.size(), { from: 0, to: Infinity });
-    const found = findTail(tail, from, this.#knownDurable, options.opensDamaged === true ? passOver : undefined);
+    const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(tail, offset, tail.file.size(), { from: 0, to: Infinity });
+    const found = findLogTail(tail, from, this.#knownDurable, options.opensDamaged === true ? passOver : undefined);
     this.#mainMax = found.commit?.lastMain ?? 0;
     tail.sealed = false;
     tail.end = found.end;
     if (found.isTorn) this.torn = { path: tail.path, offset: found.end, bytes: found.cutBytes };
-    if (found.lostCommit) this.#keepCut(tail, found.end, found.cutBytes);
+    if (found.lostCommit) this.#saveTruncatedTail(tail, found.end, found.cutBytes);
     if (tail.file.size() > found.end) {
       tail.file.truncate(found.end);
       options.log.info('cut the revision log after its last whole commit', { path: tail.path, offset: found.end, bytes: found.cutBytes });
@@ -178,7 +178,7 @@ export class Replay {
     // The very first commit never became durable.
     if (found.commit === undefined && found.end === headerRecordBytes && tail.first === 1) state.imageSegment = state.imageDurable = 1;
     if (state.commitNumber < tail.header.commitsBefore)
-      throw new CorruptError({ path: tail.path, offset: 0, what: `commits before number ${tail.header.commitsBefore} are missing` });
+      throw new StoreCorruptError({ path: tail.path, offset: 0, what: `commits before number ${tail.header.commitsBefore} are missing` });
     state.commitEnd = found.commit === undefined && tail.first > 1 ? tail.header.before : { segment: tail.last, offset: found.end };
     state.durableCommit = state.commitNumber;
     state.durableIndex = state.consistentIndex;
@@ -191,9 +191,9 @@ export class Replay {
    * Saves a copy of the records that belonged to a damaged commit. Usually the WAL contains them,
    * too; if it begins later, a person may need the copy.
    */
-  #keepCut(tail: LogFile, from: number, bytes: number): void {
+  #saveTruncatedTail(tail: LogSegmentFile, from: number, bytes: number): void {
     const { disk, options } = this.#parts;
-    const path = asideName(disk, tail.path);
+    const path = findQuarantinePath(disk, tail.path);
     const b = Buffer.alloc(bytes);
     tail.read(b, from);
     const file = disk.open(path, { write: true, create: true, truncate: true });
@@ -210,11 +210,11 @@ export class Replay {
   everything(): void {
     const { log, index, checkpoints, options, disk, dir } = this.#parts;
     const finished = log.files.slice(0, -1);
-    const uncached = finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? uncachedBytesMin);
-    const shared = SharedSegments.begin(finished, uncached, options.startSegmentHelper);
-    const load = new IndexLoad(index, { disk, dir, ...(shared === undefined ? {} : { batchBytes: sharedBatchBytes }) });
+    const uncached = finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? pageCacheBypassBytesMin);
+    const shared = ParallelSegmentScan.begin(finished, uncached, options.startSegmentHelper);
+    const load = new IndexBulkLoader(index, { disk, dir, ...(shared === undefined ? {} : { batchBytes: workerSortBatchBytes }) });
     const killed = new RevisionSet();
-    this.#building = { load, killed, copier: RowCopier.make(), row: new RowReader() };
+    this.#building = { load, killed, copier: WasmRowCopier.make(), row: new RowRecordReader() };
     try {
       this.#readFinished(finished, uncached, shared);
       resetRows(log.tail);
@@ -223,17 +223,17 @@ export class Replay {
       let seen = 0;
       this.#versions = load.finish({
         isDead: (main, sub) => {
-          if (++seen % rowsPerLook === 0) this.#tell({ rows: seen, of: rows });
+          if (++seen % rowsPerClockCheck === 0) this.#logProgress({ rows: seen, of: rows });
           return killed.has(main, sub);
         },
-        leftOut: (segment, offset, size) => log.markDead(log.fileOf(segment) as LogFile, offset, size),
+        leftOut: (segment, offset, size) => log.markDead(log.fileOf(segment) as LogSegmentFile, offset, size),
       });
     } finally {
       shared?.close();
       load.close();
       this.#building = undefined;
     }
-    checkpoints.bytesSince = checkpointBytesTimes * options.checkpointBytes;
+    checkpoints.bytesSince = checkpointBytesFactorMax * options.checkpointBytes;
     if (options.opensDamaged === true && this.#lostUpTo === 0) this.#recount();
   }
 
@@ -248,19 +248,19 @@ export class Replay {
     options.log.error('the revision log has other rows than the store counted; keys may be missing, or deleted ones back', fields);
     const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;
     // Rows that are known to be damaged may explain it, and can be repaired.
-    if (this.damaged.length === 0) this.damaged.push(new CorruptError({ path: dir, offset: 0, what }));
+    if (this.damaged.length === 0) this.damaged.push(new StoreCorruptError({ path: dir, offset: 0, what }));
     state.liveRows = this.#versions;
   }
 
-  #readFinished(files: readonly LogFile[], uncached: boolean, shared: SharedSegments | undefined): void {
+  #readFinished(files: readonly LogSegmentFile[], uncached: boolean, shared: ParallelSegmentScan | undefined): void {
     for (const [i, file] of files.entries()) {
-      const rows = shared?.rowsOf(i);
+      const rows = shared?.takeScanResult(i);
       const from = rows === undefined ? headerRecordBytes : this.#takeRows(file, rows);
       const walk = (): void => this.#read(file, from, file.end, false, true);
       if (uncached && from < file.end) file.uncached(walk);
       else walk();
       if (!file.original) this.#markFooterDead(file);
-      this.#tell({ files: i + 1, of: files.length + 1 });
+      this.#logProgress({ files: i + 1, of: files.length + 1 });
     }
     if (shared === undefined) return;
     const { sorted, lost } = shared.finish();
@@ -269,7 +269,7 @@ export class Replay {
   }
 
   /** Reads the part of another thread that has ended. All but the rows was already taken. */
-  #readRowsAgain(parts: readonly ReadPart[]): void {
+  #readRowsAgain(parts: readonly ScannedSegmentRange[]): void {
     const { options, dir } = this.#parts;
     options.log.warn('the thread that helped to read the revision log has ended; reading its part again', {
       path: dir,
@@ -285,7 +285,7 @@ export class Replay {
   }
 
   /** Takes what another thread has read of a file, except for the rows. @returns where to read on */
-  #takeRows(file: LogFile, { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentRows): number {
+  #takeRows(file: LogSegmentFile, { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentScanResult): number {
     const { state } = this.#parts;
     const b = Buffer.from(others.buffer, others.byteOffset, others.length);
     let at = 0;
@@ -299,11 +299,11 @@ export class Replay {
   }
 
   /** Logs the progress of a new index, from time to time. */
-  #tell(progress: Readonly<Record<string, number>>): void {
+  #logProgress(progress: Readonly<Record<string, number>>): void {
     const { clock, options, dir } = this.#parts;
     const now = clock.mono();
-    if (now - this.#told < tellMs) return;
-    this.#told = now;
+    if (now - this.#loggedAtMs < progressLogIntervalMs) return;
+    this.#loggedAtMs = now;
     options.log.info('rebuilding the index from the revision log', { path: dir, ...progress });
   }
 
@@ -311,89 +311,89 @@ export class Replay {
    * `note`: count the file's rows again. `check`: verify checksums, unless that was just done.
    * `rowsOnly`: pass over all other records.
    */
-  #read(file: LogFile, from: number, to: number, note: boolean, check: boolean, rowsOnly = false): void {
-    const takeDamaged: TakeDamaged = (b, at, offset) => this.#applyDamaged(file, b, at, offset, to, note);
+  #read(file: LogSegmentFile, from: number, to: number, note: boolean, check: boolean, rowsOnly = false): void {
+    const takeDamaged: CorruptRecordHandler = (b, at, offset) => this.#applyCorrupt(file, b, at, offset, to, note);
     const take = (b: Buffer, at: number, offset: number): void => {
-      if (!rowsOnly || isRow(b[at + 8] as number)) this.#apply(file, b, at, offset, note);
+      if (!rowsOnly || isRowRecordType(b[at + 8] as number)) this.#apply(file, b, at, offset, note);
     };
-    walkRecords(file, from, to, check, take, takeDamaged, this.#building?.copier);
+    walkSegmentRecords(file, from, to, check, take, takeDamaged, this.#building?.copier);
   }
 
   /**
    * Adds a damaged row to the index if it can be identified. @returns the offset of the next intact
    * record; undefined if damage is not allowed
    */
-  #applyDamaged(file: LogFile, b: Buffer, at: number, offset: number, end: number, note: boolean): number | undefined {
+  #applyCorrupt(file: LogSegmentFile, b: Buffer, at: number, offset: number, end: number, note: boolean): number | undefined {
     if (this.#parts.options.opensDamaged !== true) return undefined;
     const { path } = file;
     const before = this.#last;
     const mainMax = note ? this.#mainMax : file.lastMain;
-    const next = nextInReplay(file, offset, end, { from: before.main, to: mainMax });
+    const next = findReplayResumeOffset(file, offset, end, { from: before.main, to: mainMax });
     // A later commit contains everything that this one did.
-    if (wasCommit(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
-    const place = partOf(file, b, { at, offset, bytes: next - offset });
+    if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
+    const place = readFileRange(file, b, { at, offset, bytes: next - offset });
     // What follows the record does not belong to its key.
-    const record = withoutWrongByte(place.subarray(0, firstRowBytes(place)));
-    const row = rowBetween(file, record, 0, { before, next, end, mainMax });
+    const record = correctSingleByteError(place.subarray(0, firstCorruptRowBytes(place)));
+    const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
-      this.#noteLost(file, offset, next);
+      this.#reportLostBytes(file, offset, next);
       return next;
     }
     const { revision, key } = row;
     const { main, sub } = revision;
-    this.damaged.push(new CorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }));
-    const { lease } = keyValueFields(record.subarray(rowValueStart(record, 0)));
-    const isTombstone = record[8] === recordType.tombstone;
+    this.damaged.push(new StoreCorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }));
+    const { lease } = readKeyValueFields(record.subarray(rowValueStart(record, 0)));
+    const isTombstone = record[8] === revlogRecordType.tombstone;
     this.#applyRow(file, offset, record.length, main, sub, isTombstone, { key, lease, version: 0, createRevision: 0 }, note);
-    if (!isOneRecord(place)) this.#noteLost(file, record.length < place.length ? offset + record.length : offset, next);
+    if (!isSingleCorruptRecord(place)) this.#reportLostBytes(file, record.length < place.length ? offset + record.length : offset, next);
     return next;
   }
 
   /** Reports bytes that may have held any records. */
-  #noteLost(file: LogFile, offset: number, end: number): void {
-    this.damaged.push(new CorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }));
+  #reportLostBytes(file: LogSegmentFile, offset: number, end: number): void {
+    this.damaged.push(new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }));
     this.#lostUpTo = file.last;
   }
 
-  #apply(file: LogFile, b: Buffer, at: number, offset: number, note: boolean): void {
+  #apply(file: LogSegmentFile, b: Buffer, at: number, offset: number, note: boolean): void {
     const { index } = this.#parts;
     const type = b[at + 8] as number;
-    if (isRow(type) && this.#building !== undefined) this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, note);
-    else if (isRow(type)) {
-      const fields = keyValueFields(rowValue(b, at));
-      this.#applyRow(file, offset, b.readUInt32LE(at + 4), rowMain(b, at), rowSub(b, at), type === recordType.tombstone, fields, note);
-    } else if (type === recordType.kills) this.#applyKills(b, at);
-    else if (type === recordType.change) {
-      const { bucket, key, value } = decodeChange(b, at);
+    if (isRowRecordType(type) && this.#building !== undefined) this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, note);
+    else if (isRowRecordType(type)) {
+      const fields = readKeyValueFields(rowValue(b, at));
+      this.#applyRow(file, offset, b.readUInt32LE(at + 4), rowMainRevision(b, at), rowSubRevision(b, at), type === revlogRecordType.tombstone, fields, note);
+    } else if (type === revlogRecordType.kills) this.#applyKills(b, at);
+    else if (type === revlogRecordType.change) {
+      const { bucket, key, value } = decodeBucketChange(b, at);
       index.set(bucket, key, value);
-    } else if (type === recordType.image) {
-      const image = decodeImage(b, at);
+    } else if (type === revlogRecordType.image) {
+      const image = decodeBucketImage(b, at);
       index.replaceBuckets(image.from, image.to, image.entries);
-    } else if (type === recordType.commit && file.original) this.#applyCommit(file, b, at, offset);
+    } else if (type === revlogRecordType.commit && file.original) this.#applyCommit(file, b, at, offset);
   }
 
   /** Like `#applyRow`, for a new index. */
-  #loadRow(row: RowReader, file: LogFile, note: boolean): void {
+  #loadRow(row: RowRecordReader, file: LogSegmentFile, note: boolean): void {
     this.#noteRow(file, row, note);
     this.#building?.load.addRow(row);
   }
 
-  #applyCommit(file: LogFile, b: Buffer, at: number, offset: number): void {
+  #applyCommit(file: LogSegmentFile, b: Buffer, at: number, offset: number): void {
     const { state, checkpoints, pages, housekeeping } = this.#parts;
-    const c = decodeCommit(b, at);
-    if (c === undefined) throw new CorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
+    const c = decodeCommitRecord(b, at);
+    if (c === undefined) throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
     state.take(c, end);
     // Write the index from time to time, so that a long replay does not fill the memory with
     // changed pages. A new index does that itself. After damage, do not write it: the member may
     // refuse to start, and with this index the next start would not notice the damage.
     const isLarge = !pages.spill && pages.dirtyPages > pages.dirtyPagesMax;
-    if (!isLarge || this.damaged.length > 0 || housekeeping.isResting || this.#building !== undefined) return;
+    if (!isLarge || this.damaged.length > 0 || housekeeping.isBackingOff || this.#building !== undefined) return;
     checkpoints.writeEarly(c, end);
   }
 
   #applyRow(
-    file: LogFile,
+    file: LogSegmentFile,
     offset: number,
     size: number,
     main: number,
@@ -411,8 +411,8 @@ export class Replay {
   }
 
   #noteRow(
-    file: LogFile,
-    { main, sub, tombstone, version, offset, size }: Pick<RowReader, 'main' | 'sub' | 'tombstone' | 'version' | 'offset' | 'size'>,
+    file: LogSegmentFile,
+    { main, sub, tombstone, version, offset, size }: Pick<RowRecordReader, 'main' | 'sub' | 'tombstone' | 'version' | 'offset' | 'size'>,
     note: boolean,
   ): void {
     if (note) file.noteRow(main, sub, offset, size);
@@ -424,7 +424,7 @@ export class Replay {
 
   #applyKills(b: Buffer, at: number): void {
     const killed = this.#building?.killed;
-    eachKill(b, at, (main, sub) => {
+    forEachKilledRevision(b, at, (main, sub) => {
       if (killed === undefined) this.#applyKill(main, sub);
       else killed.add(main, sub);
     });
@@ -437,24 +437,24 @@ export class Replay {
    */
   #applyKill(main: number, sub: number): void {
     const { log, dead } = this.#parts;
-    let found: ReturnType<LogStore['findRevision']>;
+    let found: ReturnType<SegmentStore['findRevision']>;
     try {
       found = log.findRevision(main, sub);
     } catch (error) {
-      const { key } = dead.leaveDamaged(error);
-      if (key !== undefined && this.#forget(key, main, sub)) return;
+      const { key } = dead.skipCorruptRow(error);
+      if (key !== undefined && this.#removeVersion(key, main, sub)) return;
       const indexed = this.#keyInIndex(main, sub);
-      if (indexed !== undefined) this.#forget(indexed, main, sub);
+      if (indexed !== undefined) this.#removeVersion(indexed, main, sub);
       return;
     }
     if (found === undefined) return;
-    const { key } = keyValueFields(rowValue(found.row.bytes, found.row.at));
-    this.#forget(copyBytes(key), main, sub);
+    const { key } = readKeyValueFields(rowValue(found.row.bytes, found.row.at));
+    this.#removeVersion(copyBytes(key), main, sub);
     log.markDead(found.file, found.row.offset, found.row.size);
   }
 
   /** @returns false if the index has no such version */
-  #forget(key: Uint8Array, main: number, sub: number): boolean {
+  #removeVersion(key: Uint8Array, main: number, sub: number): boolean {
     const version = this.#parts.index.forget(key, { main, sub });
     if (version === undefined) return false;
     this.#versions--;
@@ -467,8 +467,8 @@ export class Replay {
     const from = main - (main % searchedMains);
     let keys = this.#searched.get(from);
     if (keys === undefined) {
-      const found: KeyedVersion[] = [];
-      this.#parts.index.versionsOf({ from, to: from + searchedMains - 1 }, firstVersion, Infinity, found);
+      const found: IndexVersionWithKey[] = [];
+      this.#parts.index.versionsOf({ from, to: from + searchedMains - 1 }, firstKeyIndexPosition, Infinity, found);
       keys = new Map(found.map(({ key, version }) => [`${version.main}.${version.sub}`, key]));
       this.#searched.set(from, keys);
     }
@@ -479,14 +479,14 @@ export class Replay {
    * Marks the rows listed in the footer as dead. @returns false if the footer is damaged; a replay
    * of the whole log then finds their kill records
    */
-  #markFooterDead(file: LogFile): boolean {
+  #markFooterDead(file: LogSegmentFile): boolean {
     const { log, options } = this.#parts;
     const offsets = file.footerDead();
     if (offsets === undefined) {
       if (options.opensDamaged === true) return false;
-      throw new CorruptError({ path: file.path, offset: file.end, what: 'footer with a wrong checksum' });
+      throw new StoreCorruptError({ path: file.path, offset: file.end, what: 'footer with a wrong checksum' });
     }
-    const b = Buffer.alloc(recordHeader);
+    const b = Buffer.alloc(recordHeaderBytes);
     for (const offset of offsets) {
       file.read(b, offset);
       log.markDead(file, offset, b.readUInt32LE(4));
@@ -506,21 +506,21 @@ export class Replay {
     if (this.#lostUpTo < state.imageSegment) return;
     for (const name of bucketNames) {
       let bytes = 0;
-      for (const [key, value] of index.entries(name)) bytes += entryBytes(key, value);
-      if (bytes !== state.size.buckets[bucketNumber(name)]) this.incomplete.push(name);
+      for (const [key, value] of index.entries(name)) bytes += boltBucketEntryBytes(key, value);
+      if (bytes !== state.size.buckets[bucketNameToNumber(name)]) this.incomplete.push(name);
     }
   }
 }
 
-function resetRows(f: LogFile): void {
+function resetRows(f: LogSegmentFile): void {
   f.rows = 0;
   f.rowBytes = 0;
   f.setDirectory(new RowDirectory());
 }
 
 /** Bytes of a file, from a buffer that has them at `at` if it is long enough. */
-function partOf(
-  file: LogFile,
+function readFileRange(
+  file: LogSegmentFile,
   b: Buffer,
   { at, offset, bytes }: { readonly at: number; readonly offset: number; readonly bytes: number },
 ): Buffer {

@@ -39,13 +39,13 @@ const minShare = 1 / 64;
 /** Number of small neighbours that are joined, even if none of them alone is worth a rewrite. */
 const smallFiles = 8;
 /** Space that a rewrite must leave free for concurrent commits, as a share of the segment size. */
-const spareShare = 1 / 4;
+const reservedShare = 1 / 4;
 
 /**
  * Groups of neighbouring files that should be rewritten together. `excluded` files stay as they
  * are.
  */
-export function rewriteGroups<F extends RewriteCandidate>(
+export function planRewriteGroups<F extends RewriteCandidate>(
   files: readonly F[],
   { segmentBytes, share, before }: RewriteLimits,
   excluded: (file: F) => boolean,
@@ -82,7 +82,7 @@ export function rewriteGroups<F extends RewriteCandidate>(
 }
 
 /** The share of dead bytes above which segments are rewritten in the background now. */
-export function backgroundShare<F extends RewriteCandidate>(
+export function rewriteDeadShareThreshold<F extends RewriteCandidate>(
   files: readonly F[],
   segmentBytes: number,
   excluded: (file: F) => boolean,
@@ -105,12 +105,12 @@ export function backgroundShare<F extends RewriteCandidate>(
  * the fewest bytes to copy, since each rewrite frees more than it takes.
  * @returns undefined if not even that segment fits; `needed` is then the required space
  */
-export function nextRewrite<F extends RewriteCandidate>(
+export function chooseNextRewrite<F extends RewriteCandidate>(
   groups: readonly (readonly F[])[],
   segmentBytes: number,
   freeBytes: number,
 ): { readonly files: readonly F[] | undefined; readonly needed: number } {
-  const spare = segmentBytes * spareShare;
+  const spare = segmentBytes * reservedShare;
   const first = groups[0] ?? [];
   const needed = first.reduce((sum, f) => sum + copiedBytes(f), 0) + spare;
   if (needed <= freeBytes) return { files: first, needed };

@@ -4,19 +4,19 @@
  */
 import { DiskError } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
-import { CorruptError } from '../backend.ts';
-import { IndexLostError } from '../index/page-format.ts';
-import type { LogFile } from './log-file.ts';
+import { StoreCorruptError } from '../backend.ts';
+import { IndexRebuildNeededError } from '../index/page-format.ts';
+import type { LogSegmentFile } from './log-file.ts';
 import { SnapshotExpiredError } from './log-scan.ts';
-import { backgroundShare, nextRewrite, rewriteGroups } from './rewrite-groups.ts';
-import { rewrite } from './rewrite.ts';
-import type { StoreParts } from './store-parts.ts';
+import { rewriteDeadShareThreshold, chooseNextRewrite, planRewriteGroups } from './rewrite-groups.ts';
+import { rewriteSegments } from './rewrite.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /**
  * If readers still use replaced segments of more than this size, no further segment is replaced
  * until they have finished.
  */
-const heldBytesMax = 1024 * 1024 * 1024;
+const pinnedBytesMax = 1024 * 1024 * 1024;
 /**
  * A scan or view that was idle for this long is closed, so that a forgotten reader does not occupy
  * disk space forever.
@@ -24,21 +24,21 @@ const heldBytesMax = 1024 * 1024 * 1024;
 const heldMsMaxDefault = 60 * 60 * 1000;
 
 /** In the background, only segments are rewritten that are worth it. */
-type Reason = 'background' | 'defragmentation';
+type RewriteReason = 'background' | 'defragmentation';
 
-export class RewriteSchedule {
-  readonly #parts: StoreParts;
+export class SegmentRewriteScheduler {
+  readonly #parts: StoreComponents;
   #session: Promise<void> | undefined;
   /** Whether a segment is being rewritten, in the background or for a defragmentation. */
   #isWriting = false;
   /** True during a defragmentation, so that no background rewrite begins. */
   isHeld = false;
 
-  constructor(parts: StoreParts) {
+  constructor(parts: StoreComponents) {
     this.#parts = parts;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#session !== undefined || this.#isWriting;
   }
 
@@ -53,9 +53,9 @@ export class RewriteSchedule {
 
   /** Begins background rewrites if any segment is worth it. */
   maybeBegin(): void {
-    if (this.isUnderWay || this.isHeld || this.#parts.isClosed || this.#parts.failure !== undefined) return;
+    if (this.isInProgress || this.isHeld || this.#parts.isClosed || this.#parts.failure !== undefined) return;
     this.#expireSnapshots();
-    if (this.#isOver || this.#parts.housekeeping.isResting) return;
+    if (this.#isOver || this.#parts.housekeeping.isBackingOff) return;
     const groups = this.#groups('background', Infinity);
     if (groups.length === 0) return;
     try {
@@ -75,11 +75,11 @@ export class RewriteSchedule {
   #failed(error: unknown): void {
     const { housekeeping, options, dead, dir, clock } = this.#parts;
     const report = options.log;
-    if (this.#isOver || error instanceof IndexLostError) return;
+    if (this.#isOver || error instanceof IndexRebuildNeededError) return;
     if (error instanceof DiskError) housekeeping.rest('segments of the log are not rewritten for now', error);
-    else if (error instanceof CorruptError) {
+    else if (error instanceof StoreCorruptError) {
       report.error('a log segment cannot be rewritten', { path: error.path, offset: error.offset, error: error.message });
-      dead.markDamaged(error);
+      dead.markCorrupt(error);
     } else if (error instanceof SnapshotExpiredError) {
       report.warn('a rewrite was given up', { path: dir, error: error.message });
     } else
@@ -92,36 +92,36 @@ export class RewriteSchedule {
    * Groups of neighbouring files that should be rewritten together. They are before segment
    * `before` and before the newest image, and not in `done`.
    */
-  #groups(reason: Reason, before: number, done?: ReadonlySet<LogFile>): LogFile[][] {
+  #groups(reason: RewriteReason, before: number, done?: ReadonlySet<LogSegmentFile>): LogSegmentFile[][] {
     const { log, state, dead, options } = this.#parts;
     const { segmentBytes } = options;
-    const isExcluded = (f: LogFile): boolean => dead.isDamaged(f) || done?.has(f) === true;
-    const share = reason === 'background' ? backgroundShare(log.files, segmentBytes, isExcluded) : 0;
-    return rewriteGroups(log.files, { segmentBytes, share, before: Math.min(before, state.imageDurable) }, isExcluded);
+    const isExcluded = (f: LogSegmentFile): boolean => dead.isDamaged(f) || done?.has(f) === true;
+    const share = reason === 'background' ? rewriteDeadShareThreshold(log.files, segmentBytes, isExcluded) : 0;
+    return planRewriteGroups(log.files, { segmentBytes, share, before: Math.min(before, state.imageDurable) }, isExcluded);
   }
 
   /** @throws DiskError if the disk has no space for any of them */
-  #next(groups: readonly (readonly LogFile[])[]): readonly LogFile[] {
+  #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
     const { disk, dir, options } = this.#parts;
-    const { files, needed } = nextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));
+    const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));
     if (files === undefined) throw new DiskError({ code: 'ENOSPC', op: `find ${needed} bytes for a rewrite in`, path: dir });
     return files;
   }
 
-  async #rewriteAll(reason: Reason): Promise<void> {
+  async #rewriteAll(reason: RewriteReason): Promise<void> {
     const { log, checkpoints } = this.#parts;
-    if (this.#isOver || log.retiredBytes > heldBytesMax) return;
+    if (this.#isOver || log.retiredBytes > pinnedBytesMax) return;
     const { snapshot, end } = await checkpoints.next(true);
     invariant(snapshot !== undefined, 'the checkpoint took a snapshot');
     this.#isWriting = true;
     try {
-      const done = new Set<LogFile>();
+      const done = new Set<LogSegmentFile>();
       for (;;) {
-        if (this.#isOver || log.retiredBytes > heldBytesMax) return;
+        if (this.#isOver || log.retiredBytes > pinnedBytesMax) return;
         const groups = this.#groups(reason, end.segment, done);
         if (groups.length === 0) return;
         const files = this.#next(groups);
-        done.add(await rewrite(this.#parts, { files, snapshot, deadAsOf: end }));
+        done.add(await rewriteSegments(this.#parts, { files, snapshot, deadAsOf: end }));
       }
     } finally {
       this.#isWriting = false;
@@ -132,13 +132,13 @@ export class RewriteSchedule {
 
   /** Rewrites every finished segment that has dead rows. One that was known to be damaged, and still is, is skipped. */
   async rewriteEverything(): Promise<void> {
-    const damaged = this.#parts.dead.forgetDamage();
+    const damaged = this.#parts.dead.clearCorruptMarks();
     while (this.#groups('defragmentation', Infinity).length > 0) {
       try {
         return await this.#rewriteAll('defragmentation');
       } catch (error) {
         this.#failed(error);
-        if (!(error instanceof CorruptError && damaged.delete(error.path))) throw error;
+        if (!(error instanceof StoreCorruptError && damaged.delete(error.path))) throw error;
       }
     }
   }

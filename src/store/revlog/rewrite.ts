@@ -16,28 +16,28 @@
  */
 import { failpoint } from '../../base/failpoint.ts';
 import type { DiskOp } from '../../base/disk.ts';
-import { CorruptError } from '../backend.ts';
+import { StoreCorruptError } from '../backend.ts';
 import { syncEveryBytes } from '../files.ts';
 import {
   type LogPosition,
-  eachKill,
-  encodeHeader,
-  encodeKills,
-  isRow,
-  killBytes,
-  recordHeader,
-  recordIsSound,
-  recordType,
-  rowMain,
-  rowMin,
-  rowSub,
-  segmentName,
-  writeKill,
+  forEachKilledRevision,
+  encodeSegmentHeader,
+  encodeKillRecord,
+  isRowRecordType,
+  killEntryBytes,
+  recordHeaderBytes,
+  isRecordIntact,
+  revlogRecordType,
+  rowMainRevision,
+  rowRecordBytesMin,
+  rowSubRevision,
+  formatSegmentName,
+  writeKillEntry,
 } from './format.ts';
-import { LogFile, RowDirectory } from './log-file.ts';
+import { LogSegmentFile, RowDirectory } from './log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from './log-scan.ts';
-import { isOneRecord, nextSound } from './salvage.ts';
-import type { StoreParts } from './store-parts.ts';
+import { isSingleCorruptRecord, findNextIntactRecord } from './salvage.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
 const sliceBytes = 256 * 1024;
@@ -46,9 +46,9 @@ const sliceKills = 250;
 /** Maximum number of bytes that wait to be written. */
 const inFlightBytesMax = 4 * 1024 * 1024;
 
-export interface RewriteJob {
+export interface SegmentRewriteJob {
   /** Neighbouring files, ascending. */
-  readonly files: readonly LogFile[];
+  readonly files: readonly LogSegmentFile[];
   /** The snapshot that was taken at the checkpoint; it knows which rows were dead then. */
   readonly snapshot: LogSnapshot;
   readonly deadAsOf: LogPosition;
@@ -58,16 +58,16 @@ export interface RewriteJob {
  * Runs one rewrite. A failure leaves the store unchanged, and removes the new file. @throws
  * DiskError, CorruptError, SnapshotExpiredError
  */
-export function rewrite(parts: StoreParts, job: RewriteJob): Promise<LogFile> {
-  return new Promise((resolve, reject) => new Rewrite(parts, job, resolve, reject));
+export function rewriteSegments(parts: StoreComponents, job: SegmentRewriteJob): Promise<LogSegmentFile> {
+  return new Promise((resolve, reject) => new SegmentRewrite(parts, job, resolve, reject));
 }
 
-class Rewrite {
-  readonly #parts: StoreParts;
-  readonly #job: RewriteJob;
-  readonly #resolve: (file: LogFile) => void;
+class SegmentRewrite {
+  readonly #parts: StoreComponents;
+  readonly #job: SegmentRewriteJob;
+  readonly #resolve: (file: LogSegmentFile) => void;
   readonly #reject: (error: unknown) => void;
-  readonly #out: LogFile;
+  readonly #out: LogSegmentFile;
   readonly #finalName: string;
   readonly #in = Buffer.allocUnsafeSlow(sliceBytes);
   /** Unused output buffers. Their memory is shared with the disk thread, so no copy is needed. */
@@ -76,7 +76,7 @@ class Rewrite {
   #offset = 0;
   /** Rows of the current file so far, dead or not, and the first damaged one among them. */
   #rows = 0;
-  #damagedAt: number | undefined;
+  #corruptAt: number | undefined;
   #inFlight = 0;
   #unsyncedBytes = 0;
   #scheduled = false;
@@ -85,15 +85,15 @@ class Rewrite {
   #marked = 0;
   readonly #marks: { readonly offset: number; readonly size: number }[] = [];
 
-  constructor(parts: StoreParts, job: RewriteJob, resolve: (file: LogFile) => void, reject: (error: unknown) => void) {
+  constructor(parts: StoreComponents, job: SegmentRewriteJob, resolve: (file: LogSegmentFile) => void, reject: (error: unknown) => void) {
     this.#parts = parts;
     this.#job = job;
     this.#resolve = resolve;
     this.#reject = reject;
     const { dir, disk } = parts;
     const { files, deadAsOf } = job;
-    const first = files[0] as LogFile;
-    const last = files[files.length - 1] as LogFile;
+    const first = files[0] as LogSegmentFile;
+    const last = files[files.length - 1] as LogSegmentFile;
     const generation = files.reduce((g, f) => Math.max(g, f.header.generation), 0) + 1;
     const header = {
       first: first.first,
@@ -103,11 +103,11 @@ class Rewrite {
       commitsBefore: first.header.commitsBefore,
       deadAsOf,
     };
-    this.#finalName = `${dir}/${segmentName(header.first, header.last, generation)}`;
+    this.#finalName = `${dir}/${formatSegmentName(header.first, header.last, generation)}`;
     const path = `${this.#finalName}.tmp`;
-    this.#out = new LogFile(path, disk.open(path, { write: true, create: true, truncate: true }), header);
+    this.#out = new LogSegmentFile(path, disk.open(path, { write: true, create: true, truncate: true }), header);
     this.#out.setDirectory(new RowDirectory());
-    const head = encodeHeader(header);
+    const head = encodeSegmentHeader(header);
     this.#write(head);
     this.#schedule();
   }
@@ -135,10 +135,10 @@ class Rewrite {
     }
     if (this.#offset >= file.end) {
       // A damaged length may have hidden rows.
-      if (this.#damagedAt !== undefined && this.#rows !== file.rows) throw damagedRecord(file, this.#damagedAt);
+      if (this.#corruptAt !== undefined && this.#rows !== file.rows) throw corruptRecordError(file, this.#corruptAt);
       this.#source++;
       this.#offset = this.#rows = 0;
-      this.#damagedAt = undefined;
+      this.#corruptAt = undefined;
       this.#schedule();
       return;
     }
@@ -149,10 +149,10 @@ class Rewrite {
     this.#schedule();
   }
 
-  #read(file: LogFile, bytes: number): Buffer {
+  #read(file: LogSegmentFile, bytes: number): Buffer {
     const b = bytes <= sliceBytes ? this.#in.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
     const n = file.read(b, this.#offset);
-    if (n !== bytes) throw new CorruptError({ path: file.path, offset: this.#offset + n, what: 'segment cut short' });
+    if (n !== bytes) throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment cut short' });
     return b;
   }
 
@@ -160,27 +160,27 @@ class Rewrite {
    * Copies the live rows of a block. A record that continues after the end of the block belongs to
    * the next one.
    */
-  #copy(file: LogFile, b: Buffer): void {
+  #copy(file: LogSegmentFile, b: Buffer): void {
     const out = (b.length <= sliceBytes ? this.#free.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(b.length, sliceBytes));
     let used = 0;
     let at = 0;
     const start = this.#offset;
-    while (at + recordHeader <= b.length) {
+    while (at + recordHeaderBytes <= b.length) {
       const size = b.readUInt32LE(at + 4);
-      if (size >= recordHeader && at + size > b.length && start + at + size <= file.end && at > 0) break;
-      if (!recordIsSound(b, at, b.length)) {
-        at = this.#passDamaged(file, start + at) - start;
+      if (size >= recordHeaderBytes && at + size > b.length && start + at + size <= file.end && at > 0) break;
+      if (!isRecordIntact(b, at, b.length)) {
+        at = this.#skipCorrupt(file, start + at) - start;
         continue;
       }
       const type = b[at + 8] as number;
-      if (isRow(type)) {
+      if (isRowRecordType(type)) {
         this.#rows++;
         if (!this.#job.snapshot.isDeadRow(file, start + at, b, at)) {
           b.copy(out, used, at, at + size);
-          this.#out.noteRow(rowMain(b, at), rowSub(b, at), this.#out.end + used, size);
+          this.#out.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), this.#out.end + used, size);
           used += size;
         }
-      } else if (type === recordType.kills) {
+      } else if (type === revlogRecordType.kills) {
         const kept = this.#keptKills(file, b, at);
         if (kept !== undefined) {
           // The reduced record is never larger than the original one.
@@ -196,16 +196,16 @@ class Rewrite {
     else this.#free.push(out);
   }
 
-  /** Passes over a damaged row that is dead. @returns where it ends. @throws CorruptError for all other damage */
-  #passDamaged(file: LogFile, offset: number): number {
+  /** Passes over a damaged row that is dead. @returns where it ends. @throws StoreCorruptError for all other damage */
+  #skipCorrupt(file: LogSegmentFile, offset: number): number {
     const { log } = this.#parts;
-    if (!this.#job.snapshot.isDead(file, offset)) throw damagedRecord(file, offset);
-    const read = (from: number, to: number): Buffer => log.readStretch(file, from, to);
-    const next = nextSound(read, log.directoryOf(file), offset, file.end);
+    if (!this.#job.snapshot.isDead(file, offset)) throw corruptRecordError(file, offset);
+    const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
+    const next = findNextIntactRecord(read, log.directoryOf(file), offset, file.end);
     // A shorter record is no row, and only shares its mark with the next one.
-    if (next - offset < rowMin || !isOneRecord(read(offset, next))) throw damagedRecord(file, offset);
+    if (next - offset < rowRecordBytesMin || !isSingleCorruptRecord(read(offset, next))) throw corruptRecordError(file, offset);
     this.#rows++;
-    this.#damagedAt ??= offset;
+    this.#corruptAt ??= offset;
     return next;
   }
 
@@ -213,16 +213,16 @@ class Rewrite {
    * @returns the kill records whose rows still exist in other files; a rebuild of the index needs
    * them
    */
-  #keptKills(file: LogFile, b: Buffer, at: number): Buffer | undefined {
-    const kept = Buffer.allocUnsafe(b.readUInt32LE(at + recordHeader) * killBytes);
+  #keptKills(file: LogSegmentFile, b: Buffer, at: number): Buffer | undefined {
+    const kept = Buffer.allocUnsafe(b.readUInt32LE(at + recordHeaderBytes) * killEntryBytes);
     let used = 0;
-    eachKill(b, at, (main, sub) => {
+    forEachKilledRevision(b, at, (main, sub) => {
       const target = this.#parts.log.fileOfRevision(main, sub);
       if (target === undefined || this.#job.files.includes(target) || target.header.deadAsOf.segment > file.last) return;
-      writeKill(kept, used, main, sub);
-      used += killBytes;
+      writeKillEntry(kept, used, main, sub);
+      used += killEntryBytes;
     });
-    return used === 0 ? undefined : encodeKills(kept, used);
+    return used === 0 ? undefined : encodeKillRecord(kept, used);
   }
 
   /** Writes bytes. `memory`, if given, can be reused after the write. */
@@ -250,7 +250,7 @@ class Rewrite {
    */
   #finish(): void {
     this.#ended = true;
-    this.#parts.checkpoints.holdBack(true);
+    this.#parts.checkpoints.setSuspended(true);
     this.#out.sealed = true;
     // This commit makes all kill records so far durable. Later ones come after every checkpoint, so
     // a replay finds them.
@@ -296,7 +296,7 @@ class Rewrite {
     this.#mark(this.#kills.length);
     this.#parts.log.finished(this.#out, this.#parts.readers);
     this.#parts.log.replace(this.#job.files, this.#out);
-    this.#parts.checkpoints.holdBack(false);
+    this.#parts.checkpoints.setSuspended(false);
     this.#resolve(this.#out);
   }
 
@@ -341,7 +341,7 @@ class Rewrite {
     const named = out.path === this.#finalName;
     log.freeBits(out);
     const over = (): void => {
-      this.#parts.checkpoints.holdBack(false);
+      this.#parts.checkpoints.setSuspended(false);
       this.#reject(error);
     };
     try {
@@ -361,6 +361,6 @@ class Rewrite {
   #failed = false;
 }
 
-function damagedRecord({ path }: LogFile, offset: number): CorruptError {
-  return new CorruptError({ path, offset, what: 'record with a wrong checksum' });
+function corruptRecordError({ path }: LogSegmentFile, offset: number): StoreCorruptError {
+  return new StoreCorruptError({ path, offset, what: 'record with a wrong checksum' });
 }

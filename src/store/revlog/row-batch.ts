@@ -5,18 +5,18 @@
  * An entry: u32 size of the key, then a cell of the key tree (`page-format.ts`), without the flag
  * `newest`. A long key is there as a whole.
  */
-import { cellFlag, inlineAt, leafCellHeader, mainHighAt, mainLowAt, payloadBytesAt, subAt } from '../index/page-format.ts';
-import type { RowReader } from './row-reader.ts';
-import { payloadMax, shortPayload, versionFlags, writePayload } from '../index/version-cell.ts';
+import { indexCellFlag, inlineKeyLengthOffset, leafCellHeaderBytes, mainRevHighOffset, mainRevLowOffset, payloadLengthOffset, subRevOffset } from '../index/page-format.ts';
+import type { RowRecordReader } from './row-reader.ts';
+import { versionPayloadBytesMax, basePayloadBytes, versionCellFlags, writeVersionPayload } from '../index/version-cell.ts';
 
 /** Offset of the cell in an entry. */
-export const cellInEntry = 4;
+export const entryCellOffset = 4;
 /** Offset of the key in an entry. */
-export const keyInEntry = cellInEntry + leafCellHeader;
+export const entryKeyOffset = entryCellOffset + leafCellHeaderBytes;
 const two32 = 4294967296;
 
 /** Entries that are read one after the other, in the order of keys. */
-export interface RowRun {
+export interface SortedEntryRun {
   /** The current entry is here. It stays valid until the next one is read. */
   readonly bytes: Buffer;
   /** View of the same bytes. */
@@ -29,7 +29,7 @@ export interface RowRun {
   close(): void;
 }
 
-export interface IndexEntry {
+export interface KeyIndexEntry {
   readonly key: Uint8Array;
   readonly main: number;
   readonly sub: number;
@@ -46,7 +46,7 @@ export interface IndexEntry {
 const rowsMax = 0xffffff;
 const two24 = 0x1000000;
 /** Number of bytes of a key by which it is sorted at a time. */
-const step = 3;
+const sortStepBytes = 3;
 /** Fewer keys than this are compared one by one. */
 const fewKeys = 24;
 /**
@@ -62,7 +62,7 @@ const shortCopy = 96;
 /** The same for a loop that copies four bytes at a time. */
 const wordCopy = 256;
 
-export class RowBatch implements RowRun {
+export class IndexEntryBatch implements SortedEntryRun {
   readonly #bytesMax: number;
   bytes: Buffer<ArrayBuffer>;
   view: DataView;
@@ -75,13 +75,13 @@ export class RowBatch implements RowRun {
   #words = new Float64Array(0);
   #next = 0;
   commonBytes = 0;
-  /** Keeps the compiler from dropping the reads of `#fetch`. */
+  /** Keeps the compiler from dropping the reads of `#prefetch`. */
   fetched = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
     this.bytes = Buffer.allocUnsafeSlow(Math.min(bytesMin, bytesMax));
-    this.view = viewOf(this.bytes);
+    this.view = toDataView(this.bytes);
   }
 
   get isEmpty(): boolean {
@@ -90,16 +90,16 @@ export class RowBatch implements RowRun {
 
   /** Whether there is space for one more entry. An empty batch takes a key of any size. */
   hasSpace(keyBytes: number): boolean {
-    return this.#count === 0 || (this.#used + keyInEntry + keyBytes + payloadMax <= this.#bytesMax && this.#count < rowsMax);
+    return this.#count === 0 || (this.#used + entryKeyOffset + keyBytes + versionPayloadBytesMax <= this.#bytesMax && this.#count < rowsMax);
   }
 
   /** Copies the entry, its key included. */
-  add({ key, main, sub, tombstone, segment, offset, size, lease, version, createRevision }: IndexEntry): void {
+  add({ key, main, sub, tombstone, segment, offset, size, lease, version, createRevision }: KeyIndexEntry): void {
     this.#add(key, 0, key.length, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
   }
 
   /** The same for a row. */
-  addRow(row: RowReader): void {
+  addRow(row: RowRecordReader): void {
     const { bytes, keyAt, keyEnd, main, sub, tombstone, segment, offset, size, lease, version, createRevision } = row;
     this.#add(bytes, keyAt, keyEnd, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
   }
@@ -119,22 +119,22 @@ export class RowBatch implements RowRun {
     createRevision: number,
   ): void {
     const keyBytes = keyEnd - keyAt;
-    const payload = keyInEntry + keyBytes;
-    const at = this.#reserve(payload + payloadMax);
+    const payload = entryKeyOffset + keyBytes;
+    const at = this.#reserve(payload + versionPayloadBytesMax);
     const view = this.view;
-    const cell = at + cellInEntry;
+    const cell = at + entryCellOffset;
     const now = tombstone ? 0n : lease;
-    const payloadBytes = writePayload(view, at + payload, main, segment, offset, size, now, version, createRevision);
+    const payloadBytes = writeVersionPayload(view, at + payload, main, segment, offset, size, now, version, createRevision);
     view.setUint32(at, keyBytes, true);
-    view.setUint8(cell, versionFlags(tombstone, now, version));
+    view.setUint8(cell, versionCellFlags(tombstone, now, version));
     // Only the key's size above counts for a long key.
-    view.setUint16(cell + inlineAt, keyBytes, true);
-    view.setUint16(cell + mainHighAt, Math.floor(main / two32), true);
-    view.setUint32(cell + mainLowAt, main % two32, true);
-    view.setUint32(cell + subAt, sub, true);
-    view.setUint16(cell + payloadBytesAt, payloadBytes, true);
-    if (keyBytes > shortCopy) this.bytes.set(bytes.subarray(keyAt, keyEnd), at + keyInEntry);
-    else for (let to = at + keyInEntry, i = 0; i < keyBytes; i++) this.bytes[to + i] = bytes[keyAt + i] as number;
+    view.setUint16(cell + inlineKeyLengthOffset, keyBytes, true);
+    view.setUint16(cell + mainRevHighOffset, Math.floor(main / two32), true);
+    view.setUint32(cell + mainRevLowOffset, main % two32, true);
+    view.setUint32(cell + subRevOffset, sub, true);
+    view.setUint16(cell + payloadLengthOffset, payloadBytes, true);
+    if (keyBytes > shortCopy) this.bytes.set(bytes.subarray(keyAt, keyEnd), at + entryKeyOffset);
+    else for (let to = at + entryKeyOffset, i = 0; i < keyBytes; i++) this.bytes[to + i] = bytes[keyAt + i] as number;
     this.#used = at + payload + payloadBytes;
   }
 
@@ -145,7 +145,7 @@ export class RowBatch implements RowRun {
       const larger = Buffer.allocUnsafeSlow(Math.max(at + size, Math.min(this.bytes.length * 2, this.#bytesMax)));
       this.bytes.copy(larger, 0, 0, at);
       this.bytes = larger;
-      this.view = viewOf(larger);
+      this.view = toDataView(larger);
     }
     if (this.#count === this.#starts.length) {
       const starts = new Uint32Array(this.#count * 2);
@@ -174,7 +174,7 @@ export class RowBatch implements RowRun {
   }
 
   next(): boolean {
-    if (this.#next % fetchedRows === 0) this.#fetch();
+    if (this.#next % fetchedRows === 0) this.#prefetch();
     return this.#next++ < this.#count;
   }
 
@@ -182,7 +182,7 @@ export class RowBatch implements RowRun {
    * Touches the next entries, which are spread over the memory. The processor then waits for all of
    * them at once, and not for one after the other.
    */
-  #fetch(): void {
+  #prefetch(): void {
     const { bytes } = this;
     const last = bytes.length - 1;
     let sum = 0;
@@ -222,7 +222,7 @@ export class RowBatch implements RowRun {
       let end = i + 1;
       while (end < to && Math.floor((words[end] as number) / two24) === word) end++;
       // Keys that have ended are equal, and the numbers of their entries have put them in order.
-      if (end - i > 1 && word % (step + 1) === step) this.#sortPart(i, end, common + step, steps - 1);
+      if (end - i > 1 && word % (sortStepBytes + 1) === sortStepBytes) this.#sortPart(i, end, common + sortStepBytes, steps - 1);
       i = end;
     }
   }
@@ -232,12 +232,12 @@ export class RowBatch implements RowRun {
     const bytes = this.bytes;
     const start = this.#starts[row] as number;
     const length = this.view.getUint32(start, true);
-    const at = start + keyInEntry + depth;
-    const left = Math.min(step, length - depth);
+    const at = start + entryKeyOffset + depth;
+    const left = Math.min(sortStepBytes, length - depth);
     const a = left > 0 ? (bytes[at] as number) : 0;
     const b = left > 1 ? (bytes[at + 1] as number) : 0;
     const c = left > 2 ? (bytes[at + 2] as number) : 0;
-    return (((a << 16) | (b << 8) | c) * (step + 1) + left) * two24 + rowsMax - row;
+    return (((a << 16) | (b << 8) | c) * (sortStepBytes + 1) + left) * two24 + rowsMax - row;
   }
 
   /** Up to where all keys in [from, to) are equal. */
@@ -248,7 +248,7 @@ export class RowBatch implements RowRun {
     for (let i = from; i < to; i++) end = Math.min(end, view.getUint32(this.#starts[this.#order[i] as number] as number, true));
     for (let i = from + 1; i < to && end > depth; i++) {
       const start = this.#starts[this.#order[i] as number] as number;
-      end = firstDifference(view, first + keyInEntry, view, start + keyInEntry, depth, end);
+      end = firstDifference(view, first + entryKeyOffset, view, start + entryKeyOffset, depth, end);
     }
     return end;
   }
@@ -270,19 +270,19 @@ export class RowBatch implements RowRun {
   /** Compares two entries, whose keys are equal up to `depth`. The newer version of a key comes first. */
   #compare(a: number, b: number, depth: number): number {
     const starts = this.#starts;
-    return compareKeys(this, starts[a] as number, this, starts[b] as number, depth) || b - a;
+    return compareEntryKeys(this, starts[a] as number, this, starts[b] as number, depth) || b - a;
   }
 }
 
-export type Entries = Pick<RowRun, 'bytes' | 'view'>;
+export type IndexEntryBuffer = Pick<SortedEntryRun, 'bytes' | 'view'>;
 
 /** Compares the keys of two entries, which are equal up to `depth`. */
-export function compareKeys(a: Entries, aAt: number, b: Entries, bAt: number, depth: number): number {
+export function compareEntryKeys(a: IndexEntryBuffer, aAt: number, b: IndexEntryBuffer, bAt: number, depth: number): number {
   const aLength = a.view.getUint32(aAt, true);
   const bLength = b.view.getUint32(bAt, true);
   const end = aLength < bLength ? aLength : bLength;
-  const i = firstDifference(a.view, aAt + keyInEntry, b.view, bAt + keyInEntry, depth, end);
-  return i < end ? a.view.getUint8(aAt + keyInEntry + i) - b.view.getUint8(bAt + keyInEntry + i) : aLength - bLength;
+  const i = firstDifference(a.view, aAt + entryKeyOffset, b.view, bAt + entryKeyOffset, depth, end);
+  return i < end ? a.view.getUint8(aAt + entryKeyOffset + i) - b.view.getUint8(bAt + entryKeyOffset + i) : aLength - bLength;
 }
 
 /** The first place in [from, to) at which two keys differ; `to` if there is none. */
@@ -296,8 +296,8 @@ function firstDifference(a: DataView, aAt: number, b: DataView, bAt: number, fro
 /**
  * The first six bytes of a run's current key after the `common` ones, as a number in the same order.
  */
-export function keyStart({ bytes, view, at }: RowRun, common: number): number {
-  const from = at + keyInEntry + common;
+export function entryKeySortPrefix({ bytes, view, at }: SortedEntryRun, common: number): number {
+  const from = at + entryKeyOffset + common;
   const left = view.getUint32(at, true) - common;
   if (left >= 6) return view.getUint16(from) * two32 + view.getUint32(from + 2);
   let start = 0;
@@ -306,20 +306,20 @@ export function keyStart({ bytes, view, at }: RowRun, common: number): number {
 }
 
 /** Number of bytes that all keys of these runs have in common. Each run is at its first entry. */
-export function commonKeyBytes(runs: readonly RowRun[]): number {
+export function commonKeyPrefixBytes(runs: readonly SortedEntryRun[]): number {
   const [first] = runs;
   if (first === undefined) return 0;
   let common = first.commonBytes;
   for (const run of runs) {
     const end = Math.min(common, run.commonBytes);
     for (common = 0; common < end; common++)
-      if (first.bytes[first.at + keyInEntry + common] !== run.bytes[run.at + keyInEntry + common]) break;
+      if (first.bytes[first.at + entryKeyOffset + common] !== run.bytes[run.at + entryKeyOffset + common]) break;
   }
   return common;
 }
 
 /** Copies a part of a run's entry to another buffer. For most entries, a loop is faster than a native call. */
-export function copyFrom({ bytes, view }: Entries, at: number, to: Entries, target: number, size: number): void {
+export function copyEntryBytes({ bytes, view }: IndexEntryBuffer, at: number, to: IndexEntryBuffer, target: number, size: number): void {
   if (size > wordCopy) {
     bytes.copy(to.bytes, target, at, at + size);
     return;
@@ -330,46 +330,46 @@ export function copyFrom({ bytes, view }: Entries, at: number, to: Entries, targ
 }
 
 /** A new buffer for entries. */
-export function entriesOf(size: number): Entries {
+export function allocateEntryBuffer(size: number): IndexEntryBuffer {
   const bytes = Buffer.allocUnsafeSlow(size);
-  return { bytes, view: viewOf(bytes) };
+  return { bytes, view: toDataView(bytes) };
 }
 
 /** Size of the entry that begins at `at`. */
-export function entryBytes(view: DataView, at: number): number {
-  return keyInEntry + view.getUint32(at, true) + view.getUint16(at + cellInEntry + payloadBytesAt, true);
+export function indexEntryBytes(view: DataView, at: number): number {
+  return entryKeyOffset + view.getUint32(at, true) + view.getUint16(at + entryCellOffset + payloadLengthOffset, true);
 }
 
 /** The current entry of a run. The key is a view. */
-export function entryOf({ bytes, view, at }: RowRun): IndexEntry {
-  const key = bytes.subarray(at + keyInEntry, at + keyInEntry + view.getUint32(at, true));
-  const payload = at + keyInEntry + key.length;
-  const flags = view.getUint8(at + cellInEntry);
-  const main = mainOf(view, at);
-  const isCounted = (flags & cellFlag.counted) !== 0;
-  const counts = view.getUint16(at + cellInEntry + payloadBytesAt, true) > shortPayload(flags) ? payload + shortPayload(flags) : undefined;
+export function decodeIndexEntry({ bytes, view, at }: SortedEntryRun): KeyIndexEntry {
+  const key = bytes.subarray(at + entryKeyOffset, at + entryKeyOffset + view.getUint32(at, true));
+  const payload = at + entryKeyOffset + key.length;
+  const flags = view.getUint8(at + entryCellOffset);
+  const main = entryMainRevision(view, at);
+  const isCounted = (flags & indexCellFlag.counted) !== 0;
+  const counts = view.getUint16(at + entryCellOffset + payloadLengthOffset, true) > basePayloadBytes(flags) ? payload + basePayloadBytes(flags) : undefined;
   return {
     key,
     main,
-    sub: subOf(view, at),
-    tombstone: (flags & cellFlag.tombstone) !== 0,
+    sub: entrySubRevision(view, at),
+    tombstone: (flags & indexCellFlag.tombstone) !== 0,
     segment: view.getUint32(payload, true),
     offset: view.getUint32(payload + 4, true),
     size: view.getUint32(payload + 8, true),
-    lease: flags & cellFlag.lease ? view.getBigInt64(payload + 12) : 0n,
+    lease: flags & indexCellFlag.lease ? view.getBigInt64(payload + 12) : 0n,
     version: counts === undefined ? Number(isCounted) : view.getUint32(counts, true),
     createRevision: counts === undefined ? main : view.getUint16(counts + 4, true) * two32 + view.getUint32(counts + 6, true),
   };
 }
 
 /** The main revision of an entry. */
-export function mainOf(view: DataView, at: number): number {
-  return view.getUint16(at + cellInEntry + mainHighAt, true) * two32 + view.getUint32(at + cellInEntry + mainLowAt, true);
+export function entryMainRevision(view: DataView, at: number): number {
+  return view.getUint16(at + entryCellOffset + mainRevHighOffset, true) * two32 + view.getUint32(at + entryCellOffset + mainRevLowOffset, true);
 }
-export function subOf(view: DataView, at: number): number {
-  return view.getUint32(at + cellInEntry + subAt, true);
+export function entrySubRevision(view: DataView, at: number): number {
+  return view.getUint32(at + entryCellOffset + subRevOffset, true);
 }
 
-export function viewOf(b: Buffer): DataView {
+export function toDataView(b: Buffer): DataView {
   return new DataView(b.buffer, b.byteOffset, b.length);
 }

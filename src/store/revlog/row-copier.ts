@@ -4,31 +4,31 @@
  * same memory.
  */
 import { makeCrc32cTables } from '../../base/crc32c.ts';
-import { webAssembly } from '../../base/web-assembly.ts';
-import type { RowGather } from '../row-gather.ts';
+import { webAssemblyIfEnabled } from '../../base/web-assembly.ts';
+import type { RangeRowCollector } from '../row-gather.ts';
 import { rowCopyWasm } from './row-copy-wasm.ts';
 
 /** Number of bytes of a file that are read into the input at a time. */
-export const copierInputBytes = 64 * 1024;
+export const rowCopierInputBytes = 64 * 1024;
 /** Number of tables and size of the memory. Both must be the same in row-copy.wat. */
 const tableCount = 16;
 const inputAt = tableCount * 1024;
-const outputAt = inputAt + copierInputBytes;
+const outputAt = inputAt + rowCopierInputBytes;
 const memoryBytes = 256 * 1024;
 /**
  * When the output reaches this offset, it is passed on. After it, there is space for the largest
  * row.
  */
-const outputMark = memoryBytes - outputAt - copierInputBytes - 16;
+const outputMark = memoryBytes - outputAt - rowCopierInputBytes - 16;
 
-interface Exports {
+interface RowCopyExports {
   readonly memory: { readonly buffer: ArrayBuffer };
   crc(from: number, end: number, seed: number): number;
   copyRow(at: number, size: number, mainHigh: number, mainLow: number, sub: number, to: number): number;
 }
 
 /** The part of the global object that is used here, since TypeScript's standard types lack it. */
-interface Assembly {
+interface WebAssemblyApi {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object) => { readonly exports: unknown };
 }
@@ -38,13 +38,13 @@ const two32 = 4294967296;
 /** Made once for all copiers of a thread. */
 let compiled: { readonly module: object; readonly tables: Int32Array } | undefined;
 
-export class RowCopier {
+export class WasmRowCopier {
   /** The caller fills this with bytes of a file, and then copies rows from it. */
   readonly input: Buffer<ArrayBuffer>;
   readonly inputView: DataView;
   readonly #memory: Buffer<ArrayBuffer>;
-  readonly #copyRow: Exports['copyRow'];
-  readonly #crc: Exports['crc'];
+  readonly #copyRow: RowCopyExports['copyRow'];
+  readonly #crc: RowCopyExports['crc'];
   #to = outputAt;
   #lastAt = outputAt;
   #rows = 0;
@@ -53,23 +53,23 @@ export class RowCopier {
    * Undefined without WebAssembly, or if the 10 GiB of address space that V8 reserves for its memory
    * are not available (`ulimit -v`).
    */
-  static make(): RowCopier | undefined {
-    const assembly = webAssembly() as Assembly | undefined;
+  static make(): WasmRowCopier | undefined {
+    const assembly = webAssemblyIfEnabled() as WebAssemblyApi | undefined;
     try {
-      return assembly === undefined ? undefined : new RowCopier(assembly);
+      return assembly === undefined ? undefined : new WasmRowCopier(assembly);
     } catch {
       return undefined;
     }
   }
 
-  private constructor({ Module, Instance }: Assembly) {
+  private constructor({ Module, Instance }: WebAssemblyApi) {
     compiled ??= { module: new Module(Buffer.from(rowCopyWasm, 'base64')), tables: makeCrc32cTables(tableCount) };
-    const { memory, copyRow, crc } = new Instance(compiled.module).exports as Exports;
+    const { memory, copyRow, crc } = new Instance(compiled.module).exports as RowCopyExports;
     this.#copyRow = copyRow;
     this.#crc = crc;
     this.#memory = Buffer.from(memory.buffer);
     this.input = this.#memory.subarray(inputAt, outputAt);
-    this.inputView = new DataView(memory.buffer, inputAt, copierInputBytes);
+    this.inputView = new DataView(memory.buffer, inputAt, rowCopierInputBytes);
     new Int32Array(memory.buffer, 0, tableCount * 256).set(compiled.tables);
   }
 
@@ -77,7 +77,7 @@ export class RowCopier {
    * Copies the row whose record has `size` bytes at offset `at` of the input. Returns false if it
    * is damaged or has another revision.
    */
-  copy(at: number, size: number, main: number, sub: number, into: RowGather): boolean {
+  copy(at: number, size: number, main: number, sub: number, into: RangeRowCollector): boolean {
     if (this.#to - outputAt > outputMark) this.flush(into);
     const end = this.#copyRow(inputAt + at, size, Math.floor(main / two32), main | 0, sub | 0, this.#to);
     if (end < 0) return false;
@@ -93,10 +93,10 @@ export class RowCopier {
   }
 
   /** Like `crc32c` of the base room. Overwrites the input. */
-  crcOf(seed: number, bytes: Uint8Array, from: number, to: number): number {
+  computeCrc(seed: number, bytes: Uint8Array, from: number, to: number): number {
     let crc = seed;
-    for (let at = from; at < to; at += copierInputBytes) {
-      const part = bytes.subarray(at, Math.min(to, at + copierInputBytes));
+    for (let at = from; at < to; at += rowCopierInputBytes) {
+      const part = bytes.subarray(at, Math.min(to, at + rowCopierInputBytes));
       this.input.set(part);
       crc = this.inputCrc(0, part.length, crc);
     }
@@ -109,7 +109,7 @@ export class RowCopier {
   }
 
   /** Passes the output on. */
-  flush(into: RowGather): void {
+  flush(into: RangeRowCollector): void {
     if (this.#rows === 0) return;
     into.addFramed(this.#memory.subarray(outputAt, this.#to), this.#rows, this.#to - this.#lastAt);
     this.#to = outputAt;
@@ -117,9 +117,9 @@ export class RowCopier {
   }
 }
 
-let shared: { readonly copier: RowCopier | undefined } | undefined;
+let shared: { readonly copier: WasmRowCopier | undefined } | undefined;
 
-/** One copier for all who only compute checksums, and leave nothing in its input. Undefined like `RowCopier.make`. */
-export function checksumCopier(): RowCopier | undefined {
-  return (shared ??= { copier: RowCopier.make() }).copier;
+/** One copier for all who only compute checksums, and leave nothing in its input. Undefined like `WasmRowCopier.make`. */
+export function sharedChecksumCopier(): WasmRowCopier | undefined {
+  return (shared ??= { copier: WasmRowCopier.make() }).copier;
 }

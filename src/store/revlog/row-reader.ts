@@ -1,7 +1,7 @@
 /** Reads the rows of a whole log in place: one object for all of them, since there may be millions. */
-import { KeyValueReader, recordType, rowMain, rowSub, rowValueEnd, rowValueStart } from './format.ts';
+import { KeyValueReader, revlogRecordType, rowMainRevision, rowSubRevision, rowValueEnd, rowValueStart } from './format.ts';
 
-export class RowReader extends KeyValueReader {
+export class RowRecordReader extends KeyValueReader {
   /** The buffer with the row; the key is in it. */
   bytes: Buffer = Buffer.alloc(0);
   main = 0;
@@ -18,9 +18,9 @@ export class RowReader extends KeyValueReader {
    */
   readRow(b: Buffer, at: number, segment: number, offset: number): this {
     this.bytes = b;
-    this.main = rowMain(b, at);
-    this.sub = rowSub(b, at);
-    this.tombstone = b[at + 8] === recordType.tombstone;
+    this.main = rowMainRevision(b, at);
+    this.sub = rowSubRevision(b, at);
+    this.tombstone = b[at + 8] === revlogRecordType.tombstone;
     this.segment = segment;
     this.offset = offset;
     this.size = b.readUInt32LE(at + 4);

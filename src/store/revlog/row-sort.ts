@@ -5,31 +5,31 @@
  */
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
-import { CorruptError } from '../backend.ts';
+import { StoreCorruptError } from '../backend.ts';
 import { tryUnlink } from '../files.ts';
 import {
-  commonKeyBytes,
-  compareKeys,
-  copyFrom,
-  entriesOf,
-  entryBytes,
-  type IndexEntry,
-  keyInEntry,
-  keyStart,
-  mainOf,
-  RowBatch,
-  type RowRun,
-  subOf,
-  viewOf,
+  commonKeyPrefixBytes,
+  compareEntryKeys,
+  copyEntryBytes,
+  allocateEntryBuffer,
+  indexEntryBytes,
+  type KeyIndexEntry,
+  entryKeyOffset,
+  entryKeySortPrefix,
+  entryMainRevision,
+  IndexEntryBatch,
+  type SortedEntryRun,
+  entrySubRevision,
+  toDataView,
 } from './row-batch.ts';
-import type { RowReader } from './row-reader.ts';
+import type { RowRecordReader } from './row-reader.ts';
 
 /** Size of the entries in memory. A million keys of usual length fit in. */
 const batchBytesDefault = 64 * 1024 * 1024;
 /** Number of bytes that are read or written at a time; one buffer of this size for each file. */
 const blockBytes = 128 * 1024;
 
-export interface RowSortPlace {
+export interface IndexSorterOptions {
   readonly disk: Disk;
   /** Directory for temporary files. A start removes those that a crash has left. */
   readonly dir: string;
@@ -39,40 +39,40 @@ export interface RowSortPlace {
 }
 
 /** A temporary file with entries in order. */
-export interface SortedFile {
+export interface SortedRunFile {
   readonly path: string;
   readonly blocks: readonly Block[];
-  /** See `RowRun`. */
+  /** See `SortedEntryRun`. */
   readonly commonBytes: number;
 }
 
-export class RowSort {
-  readonly #place: RowSortPlace;
+export class IndexEntrySorter {
+  readonly #options: IndexSorterOptions;
   readonly #batchBytes: number;
-  #batch: RowBatch;
+  #batch: IndexEntryBatch;
   /** Why a part had to stay in memory. */
-  #refusal: DiskError | undefined;
+  #spillError: DiskError | undefined;
   /** Sorted parts. */
-  readonly #runs: RowRun[] = [];
+  readonly #runs: SortedEntryRun[] = [];
   #lastMain = 0;
 
-  constructor(place: RowSortPlace) {
-    this.#place = place;
+  constructor(place: IndexSorterOptions) {
+    this.#options = place;
     this.#batchBytes = place.batchBytes ?? batchBytesDefault;
-    this.#batch = new RowBatch(this.#batchBytes);
+    this.#batch = new IndexEntryBatch(this.#batchBytes);
   }
 
   /**
    * Adds an entry, whose key is copied. Revisions should increase: each one that is lower than the one
    * before begins a new part.
    */
-  add(entry: IndexEntry): void {
+  add(entry: KeyIndexEntry): void {
     this.#prepare(entry.key.length, entry.main);
     this.#batch.add(entry);
   }
 
   /** The same for a row. */
-  addRow(row: RowReader): void {
+  addRow(row: RowRecordReader): void {
     this.#prepare(row.keyEnd - row.keyAt, row.main);
     this.#batch.addRow(row);
   }
@@ -85,10 +85,10 @@ export class RowSort {
 
   /**
    * Passes all entries on, in the order of keys, and the newest version of each key first: `take` gets
-   * a run that is at the entry. The sort is empty afterwards. @throws CorruptError if a temporary file
+   * a run that is at the entry. The sort is empty afterwards. @throws StoreCorruptError if a temporary file
    * cannot be read
    */
-  each(take: (entry: RowRun, isSameKey: boolean) => void): void {
+  each(take: (entry: SortedEntryRun, isSameKey: boolean) => void): void {
     try {
       if (!this.#batch.isEmpty) {
         this.#batch.sort();
@@ -104,11 +104,11 @@ export class RowSort {
    * Writes all entries to temporary files, which then belong to the caller. @throws DiskError if the
    * disk has refused one; the others are then removed
    */
-  toFiles(): readonly SortedFile[] {
+  toFiles(): readonly SortedRunFile[] {
     if (!this.#batch.isEmpty) this.#endPart();
-    if (this.#refusal !== undefined) {
+    if (this.#spillError !== undefined) {
       this.close();
-      throw this.#refusal;
+      throw this.#spillError;
     }
     const files = this.#runs.filter((run) => run instanceof FileRun);
     this.#runs.length = 0;
@@ -116,15 +116,15 @@ export class RowSort {
   }
 
   /** Adds the entries in files that another sort has written. The files are removed in the end. */
-  addFiles(files: readonly SortedFile[]): void {
-    for (const file of files) this.#runs.push(new FileRun(this.#place.disk, file));
+  addFiles(files: readonly SortedRunFile[]): void {
+    for (const file of files) this.#runs.push(new FileRun(this.#options.disk, file));
   }
 
   /** Frees memory and temporary files. */
   close(): void {
     for (const run of this.#runs) run.close();
     this.#runs.length = 0;
-    this.#batch = new RowBatch(this.#batchBytes);
+    this.#batch = new IndexEntryBatch(this.#batchBytes);
   }
 
   /** Writes the sorted batch to a file. If the disk refuses that, it stays in memory. */
@@ -132,31 +132,31 @@ export class RowSort {
     const batch = this.#batch;
     batch.sort();
     try {
-      this.#runs.push(new FileRun(this.#place.disk, writeSorted(this.#place, this.#runs.length, batch)));
+      this.#runs.push(new FileRun(this.#options.disk, writeSorted(this.#options, this.#runs.length, batch)));
       batch.clear();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#refusal = error;
+      this.#spillError = error;
       batch.sort();
       this.#runs.push(batch);
-      this.#batch = new RowBatch(this.#batchBytes);
+      this.#batch = new IndexEntryBatch(this.#batchBytes);
     }
   }
 
-  #merge(take: (entry: RowRun, isSameKey: boolean) => void): void {
+  #merge(take: (entry: SortedEntryRun, isSameKey: boolean) => void): void {
     const runs = this.#runs.filter((run) => run.next());
-    const common = commonKeyBytes(runs);
+    const common = commonKeyPrefixBytes(runs);
     const tournament = new Tournament(runs, common);
-    const former = new FormerKey(common);
-    for (let run = tournament.first; run !== undefined; run = tournament.next()) take(run, former.isLike(run));
+    const former = new PreviousKey(common);
+    for (let run = tournament.first; run !== undefined; run = tournament.next()) take(run, former.isSameKey(run));
   }
 }
 
 /** The key of the entry that was passed on last. */
-class FormerKey {
+class PreviousKey {
   readonly #common: number;
   /** The entry up to the end of its key. */
-  #entry = entriesOf(256);
+  #entry = allocateEntryBuffer(256);
   #isEmpty = true;
 
   /** @param common  number of bytes that are the same in all keys */
@@ -165,12 +165,12 @@ class FormerKey {
   }
 
   /** Whether the run is at the same key. Remembers it for the next call. */
-  isLike(run: RowRun): boolean {
+  isSameKey(run: SortedEntryRun): boolean {
     const { at } = run;
-    if (!this.#isEmpty && compareKeys(this.#entry, 0, run, at, this.#common) === 0) return true;
-    const size = keyInEntry + run.view.getUint32(at, true);
-    if (this.#entry.bytes.length < size) this.#entry = entriesOf(size * 2);
-    copyFrom(run, at, this.#entry, 0, size);
+    if (!this.#isEmpty && compareEntryKeys(this.#entry, 0, run, at, this.#common) === 0) return true;
+    const size = entryKeyOffset + run.view.getUint32(at, true);
+    if (this.#entry.bytes.length < size) this.#entry = allocateEntryBuffer(size * 2);
+    copyEntryBytes(run, at, this.#entry, 0, size);
     this.#isEmpty = false;
     return false;
   }
@@ -178,33 +178,33 @@ class FormerKey {
 
 /** Finds the run with the first entry, with one comparison for each doubling of their number. */
 class Tournament {
-  readonly #runs: readonly RowRun[];
+  readonly #runs: readonly SortedEntryRun[];
   readonly #common: number;
-  /** The current key of each run (see `keyStart`); Infinity at its end. */
+  /** The current key of each run (see `entryKeySortPrefix`); Infinity at its end. */
   readonly #starts: Float64Array;
   /** A binary tree of the runs' numbers, with its root at 1. Each node has the earlier one of its children. */
   readonly #tree: Int32Array;
 
   /** @param runs  each at its first entry. @param common  number of bytes that are the same in all keys */
-  constructor(runs: readonly RowRun[], common: number) {
+  constructor(runs: readonly SortedEntryRun[], common: number) {
     this.#runs = runs;
     this.#common = common;
-    this.#starts = Float64Array.from(runs, (run) => keyStart(run, common));
+    this.#starts = Float64Array.from(runs, (run) => entryKeySortPrefix(run, common));
     this.#tree = Int32Array.from({ length: 2 * runs.length }, (_, node) => node - runs.length);
     for (let node = runs.length - 1; node > 0; node--) this.#play(node);
   }
 
   /** Undefined when all runs are at their end. */
-  get first(): RowRun | undefined {
+  get first(): SortedEntryRun | undefined {
     const number = this.#tree[1] ?? 0;
     return this.#starts[number] === Infinity ? undefined : this.#runs[number];
   }
 
   /** Moves the first run to its next entry. @returns the run that is first then */
-  next(): RowRun | undefined {
+  next(): SortedEntryRun | undefined {
     const number = this.#tree[1] as number;
-    const run = this.#runs[number] as RowRun;
-    this.#starts[number] = run.next() ? keyStart(run, this.#common) : Infinity;
+    const run = this.#runs[number] as SortedEntryRun;
+    this.#starts[number] = run.next() ? entryKeySortPrefix(run, this.#common) : Infinity;
     for (let node = (number + this.#runs.length) >>> 1; node > 0; node >>>= 1) this.#play(node);
     return this.first;
   }
@@ -219,12 +219,12 @@ class Tournament {
     const aStart = this.#starts[a] as number;
     const bStart = this.#starts[b] as number;
     if (aStart !== bStart || aStart === Infinity) return aStart < bStart;
-    const x = this.#runs[a] as RowRun;
-    const y = this.#runs[b] as RowRun;
+    const x = this.#runs[a] as SortedEntryRun;
+    const y = this.#runs[b] as SortedEntryRun;
     const compared =
-      compareKeys(x, x.at, y, y.at, this.#common) ||
-      mainOf(y.view, y.at) - mainOf(x.view, x.at) ||
-      subOf(y.view, y.at) - subOf(x.view, x.at);
+      compareEntryKeys(x, x.at, y, y.at, this.#common) ||
+      entryMainRevision(y.view, y.at) - entryMainRevision(x.view, x.at) ||
+      entrySubRevision(y.view, y.at) - entrySubRevision(x.view, x.at);
     return compared < 0;
   }
 }
@@ -236,13 +236,13 @@ interface Block {
 }
 
 /** @throws DiskError */
-function writeSorted({ disk, dir, prefix = 'index-sort' }: RowSortPlace, number: number, batch: RowBatch): SortedFile {
+function writeSorted({ disk, dir, prefix = 'index-sort' }: IndexSorterOptions, number: number, batch: IndexEntryBatch): SortedRunFile {
   const path = `${dir}/${prefix}-${number}.tmp`;
   const file = disk.open(path, { write: true, create: true, truncate: true });
   const blocks: Block[] = [];
   try {
     let offset = 0;
-    let out = entriesOf(blockBytes);
+    let out = allocateEntryBuffer(blockBytes);
     let used = 0;
     const end = (): void => {
       const bytes = out.bytes.subarray(0, used);
@@ -253,10 +253,10 @@ function writeSorted({ disk, dir, prefix = 'index-sort' }: RowSortPlace, number:
     };
     while (batch.next()) {
       const { view, at } = batch;
-      const size = entryBytes(view, at);
+      const size = indexEntryBytes(view, at);
       if (used > 0 && used + size > out.bytes.length) end();
-      if (size > out.bytes.length) out = entriesOf(size);
-      copyFrom(batch, at, out, used, size);
+      if (size > out.bytes.length) out = allocateEntryBuffer(size);
+      copyEntryBytes(batch, at, out, used, size);
       used += size;
     }
     end();
@@ -270,18 +270,18 @@ function writeSorted({ disk, dir, prefix = 'index-sort' }: RowSortPlace, number:
 }
 
 /** A sorted part in a temporary file. */
-class FileRun implements RowRun {
-  readonly sorted: SortedFile;
+class FileRun implements SortedEntryRun {
+  readonly sorted: SortedRunFile;
   readonly #disk: Disk;
   readonly #file: DiskFile;
   #block = 0;
   #buffer = Buffer.alloc(0);
   bytes = this.#buffer;
-  view = viewOf(this.bytes);
+  view = toDataView(this.bytes);
   at = 0;
   #next = 0;
 
-  constructor(disk: Disk, sorted: SortedFile) {
+  constructor(disk: Disk, sorted: SortedRunFile) {
     this.#disk = disk;
     this.sorted = sorted;
     this.#file = disk.open(sorted.path, { write: false });
@@ -298,7 +298,7 @@ class FileRun implements RowRun {
       this.#read(block);
     }
     this.at = this.#next;
-    this.#next += entryBytes(this.view, this.at);
+    this.#next += indexEntryBytes(this.view, this.at);
     return true;
   }
 
@@ -307,14 +307,14 @@ class FileRun implements RowRun {
     const b = this.#buffer.subarray(0, bytes);
     const { path } = this.#file;
     if (this.#file.read(b, offset) !== bytes || crc32(b) !== crc)
-      throw new CorruptError({ path, offset, what: 'a temporary file of the index was not read as it was written; start again' });
+      throw new StoreCorruptError({ path, offset, what: 'a temporary file of the index was not read as it was written; start again' });
     this.bytes = b;
-    this.view = viewOf(b);
+    this.view = toDataView(b);
     this.#next = 0;
   }
 
   /** Closes the file without removing it. */
-  handOver(): SortedFile {
+  handOver(): SortedRunFile {
     this.#file.close();
     return this.sorted;
   }

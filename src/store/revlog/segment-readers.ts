@@ -13,7 +13,7 @@ export const openSegmentsMin = 96;
 /** Errors of `open` after which closing another file may help. */
 const tooManyOpen = new Set(['EMFILE', 'ENFILE']);
 
-export class SegmentReaders {
+export class SegmentReaderPool {
   readonly #disk: Disk;
   readonly #openMax: number;
   /** The readers with an open file. */
@@ -70,12 +70,12 @@ export class SegmentReaders {
 
 class SegmentReader implements DiskFile {
   readonly path: string;
-  readonly #readers: SegmentReaders;
+  readonly #readers: SegmentReaderPool;
   #file: DiskFile | undefined;
   #closed = false;
   wasRead = false;
 
-  constructor(readers: SegmentReaders, path: string) {
+  constructor(readers: SegmentReaderPool, path: string) {
     this.#readers = readers;
     this.path = path;
   }

@@ -2,19 +2,19 @@
  * Reads finished segments for a new index in another thread, while the first one reads others. The
  * rows go to sorted files. All other records, and what is damaged, are left to the first thread.
  */
-import { headerRecordBytes, isRow, type SegmentHeader } from './format.ts';
-import { LogFile, walkRecords } from './log-file.ts';
-import { isReplacing } from './log-state.ts';
-import { RowCopier } from './row-copier.ts';
-import { RowReader } from './row-reader.ts';
-import { RowSort, type RowSortPlace, type SortedFile } from './row-sort.ts';
+import { headerRecordBytes, isRowRecordType, type SegmentHeader } from './format.ts';
+import { LogSegmentFile, walkSegmentRecords } from './log-file.ts';
+import { replacesOlderVersion } from './log-state.ts';
+import { WasmRowCopier } from './row-copier.ts';
+import { RowRecordReader } from './row-reader.ts';
+import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from './row-sort.ts';
 
 /** Largest size of the records of one segment that are passed on. The first thread reads what follows. */
-const othersMax = 4 * 1024 * 1024;
-/** Size of the entries in the memory of each thread; see `RowSort`. */
-export const sharedBatchBytes = 32 * 1024 * 1024;
+const otherRecordsBytesMax = 4 * 1024 * 1024;
+/** Size of the entries in the memory of each thread; see `IndexEntrySorter`. */
+export const workerSortBatchBytes = 32 * 1024 * 1024;
 
-export interface SegmentJob {
+export interface SegmentScanJob {
   readonly path: string;
   readonly header: SegmentHeader;
   /** End of the records. */
@@ -24,7 +24,7 @@ export interface SegmentJob {
 }
 
 /** What a segment contains up to an offset. */
-export interface SegmentRows {
+export interface SegmentScanResult {
   /** The first thread reads on from here; the end of the segment if all is read. */
   readonly readTo: number;
   readonly rows: number;
@@ -40,34 +40,34 @@ export interface SegmentRows {
 }
 
 /** Such a thread, as the first one sees it. Answers come in the order of the jobs. */
-export interface SegmentHelper {
+export interface SegmentScanWorker {
   /** `undefined` asks for the sorted files. */
-  post(job: SegmentJob | undefined): void;
+  post(job: SegmentScanJob | undefined): void;
   /** Waits for the next answer. @returns undefined if the thread has ended: all its rows are lost */
-  take(): SegmentRows | readonly SortedFile[] | undefined;
+  take(): SegmentScanResult | readonly SortedRunFile[] | undefined;
   close(): void;
 }
 
-export class SegmentReading {
-  readonly #place: RowSortPlace;
-  #sort: RowSort | undefined;
-  readonly #copier = RowCopier.make();
+export class SegmentScanner {
+  readonly #options: IndexSorterOptions;
+  #sort: IndexEntrySorter | undefined;
+  readonly #copier = WasmRowCopier.make();
 
-  constructor(place: RowSortPlace) {
-    this.#place = place;
+  constructor(place: IndexSorterOptions) {
+    this.#options = place;
   }
 
   /** Answers one job. @throws DiskError */
-  answer(job: SegmentJob | undefined): SegmentRows | readonly SortedFile[] {
+  answer(job: SegmentScanJob | undefined): SegmentScanResult | readonly SortedRunFile[] {
     if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
     // No other thread reads this segment, so the names of the temporary files are unique.
-    this.#sort ??= new RowSort({ batchBytes: sharedBatchBytes, ...this.#place, prefix: `index-sort-from-${job.header.first}` });
+    this.#sort ??= new IndexEntrySorter({ batchBytes: workerSortBatchBytes, ...this.#options, prefix: `index-sort-from-${job.header.first}` });
     return this.#read(job, this.#sort);
   }
 
-  #read({ path, header, end, uncached }: SegmentJob, sort: RowSort): SegmentRows {
-    const file = new LogFile(path, this.#place.disk.open(path, { write: false }), header);
-    const row = new RowReader();
+  #read({ path, header, end, uncached }: SegmentScanJob, sort: IndexEntrySorter): SegmentScanResult {
+    const file = new LogSegmentFile(path, this.#options.disk.open(path, { write: false }), header);
+    const row = new RowRecordReader();
     const others: Buffer[] = [];
     const offsets: number[] = [];
     let othersBytes = 0;
@@ -81,9 +81,9 @@ export class SegmentReading {
       if (offset >= readTo) return;
       const type = b[at + 8] as number;
       const size = b.readUInt32LE(at + 4);
-      if (!isRow(type)) {
+      if (!isRowRecordType(type)) {
         othersBytes += size;
-        if (othersBytes > othersMax) stopAt(offset);
+        if (othersBytes > otherRecordsBytesMax) stopAt(offset);
         else {
           others.push(Buffer.from(b.subarray(at, at + size)));
           offsets.push(offset);
@@ -92,12 +92,12 @@ export class SegmentReading {
       }
       const { main, sub, tombstone, version } = row.readRow(b, at, header.first, offset);
       sort.addRow(row);
-      if (firstReplacing === 0 && isReplacing(tombstone, version)) firstReplacing = main;
+      if (firstReplacing === 0 && replacesOlderVersion(tombstone, version)) firstReplacing = main;
       rows++;
       lastMain = main;
       lastSub = sub;
     };
-    const walk = (): void => walkRecords(file, headerRecordBytes, end, true, take, (_b, _at, offset) => stopAt(offset), this.#copier);
+    const walk = (): void => walkSegmentRecords(file, headerRecordBytes, end, true, take, (_b, _at, offset) => stopAt(offset), this.#copier);
     try {
       if (uncached) file.uncached(walk);
       else walk();

@@ -13,35 +13,35 @@
 import type { Disk, DiskFile } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
-import { type FileSum, StoreClosedError, type StoreFile, type StoreFiles } from '../backend.ts';
-import { type CommitState, formatVersion } from './format.ts';
-import { indexFiles } from './index-copy.ts';
-import type { LogFile } from './log-file.ts';
-import type { LogStore } from './log-store.ts';
-import type { StoreParts } from './store-parts.ts';
+import { type FileSizeAndCrc, StoreClosedError, type StoreFile, type StoreFiles } from '../backend.ts';
+import { type CommitRecord, revlogFormatVersion } from './format.ts';
+import { pinIndexFiles } from './index-copy.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { SegmentStore } from './log-store.ts';
+import type { StoreComponents } from './store-parts.ts';
 
 /**
  * Size of the log after the index's last checkpoint from which a new one is made first. That takes
  * a fraction of the time in which a member that has just started would add those rows.
  */
-const behindBytesMax = 1024 * 1024;
+const unindexedBytesMax = 1024 * 1024;
 
 /**
  * Makes a commit, and resolves when its files can be read. Calls `fixed` in the turn that decides
  * what it contains.
  * @throws StoreClosedError, DiskError
  */
-export async function committedFiles(
-  parts: Pick<StoreParts, 'disk' | 'dir' | 'log' | 'pages' | 'commits' | 'checkpoints' | 'isDisposed'>,
+export async function commitAndPinFiles(
+  parts: Pick<StoreComponents, 'disk' | 'dir' | 'log' | 'pages' | 'commits' | 'checkpoints' | 'isDisposed'>,
   fixed: (index: number, term: number) => void,
 ): Promise<StoreFiles> {
   const { disk, dir, log, pages, commits, checkpoints } = parts;
   // Without a new checkpoint the files are as good. A closed store makes none.
-  if (checkpoints.bytesSince > behindBytesMax && !parts.isDisposed) await checkpoints.next(false).catch(() => undefined);
+  if (checkpoints.bytesSince > unindexedBytesMax && !parts.isDisposed) await checkpoints.next(false).catch(() => undefined);
   if (parts.isDisposed) throw new StoreClosedError();
   let files: StoreFiles | undefined;
   commits.onNext((commit) => {
-    files = new CommittedFiles(disk, log, commit, indexFiles(disk, dir, pages));
+    files = new CommittedFiles(disk, log, commit, pinIndexFiles(disk, dir, pages));
     fixed(commit.consistentIndex, commit.consistentTerm);
   });
   try {
@@ -55,19 +55,19 @@ export async function committedFiles(
 }
 
 class CommittedFiles implements StoreFiles {
-  readonly #log: LogStore;
-  readonly #pinned: readonly LogFile[];
+  readonly #log: SegmentStore;
+  readonly #pinned: readonly LogSegmentFile[];
   readonly consistentIndex: number;
   readonly consistentTerm: number;
   readonly confState: ConfState | undefined;
-  readonly format = formatVersion;
+  readonly format = revlogFormatVersion;
   readonly files: readonly StoreFile[];
   #released = false;
 
   /**
    * Call it in the turn in which the commit was encoded. The files can be read once it is durable.
    */
-  constructor(disk: Disk, log: LogStore, commit: CommitState, index: readonly StoreFile[]) {
+  constructor(disk: Disk, log: SegmentStore, commit: CommitRecord, index: readonly StoreFile[]) {
     this.#log = log;
     this.#pinned = log.pin();
     this.consistentIndex = commit.consistentIndex;
@@ -87,14 +87,14 @@ class CommittedFiles implements StoreFiles {
 
 class Segment implements StoreFile {
   readonly #disk: Disk;
-  readonly #log: LogStore;
-  readonly #file: LogFile;
+  readonly #log: SegmentStore;
+  readonly #file: LogSegmentFile;
   /** End of the commit in the last segment, which goes on; undefined: the whole file. */
   readonly #end: number | undefined;
   readonly name: string;
   readonly bytesAbout: number;
 
-  constructor(disk: Disk, log: LogStore, file: LogFile, end: number | undefined) {
+  constructor(disk: Disk, log: SegmentStore, file: LogSegmentFile, end: number | undefined) {
     this.#disk = disk;
     this.#log = log;
     this.#file = file;
@@ -103,10 +103,10 @@ class Segment implements StoreFile {
     this.bytesAbout = file.end;
   }
 
-  get sum(): FileSum | undefined {
+  get sum(): FileSizeAndCrc | undefined {
     return this.#end === undefined ? this.#file.sum : undefined;
   }
-  set sum(sum: FileSum | undefined) {
+  set sum(sum: FileSizeAndCrc | undefined) {
     if (this.#end === undefined) this.#file.sum = sum;
   }
 

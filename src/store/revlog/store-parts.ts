@@ -4,54 +4,54 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskThread } from '../../base/disk.ts';
-import { CorruptError, StoreClosedError } from '../backend.ts';
-import { clearFailedSync, failedSyncSeen, markFailedSync, writeAnew } from '../failed-sync.ts';
-import { makeDirs, tryUnlink } from '../files.ts';
+import { StoreCorruptError, StoreClosedError } from '../backend.ts';
+import { clearFailedSyncMarker, hasFailedSyncMarker, writeFailedSyncMarker, rewriteFileDurably } from '../failed-sync.ts';
+import { makeDirsDurably, tryUnlink } from '../files.ts';
 import { KeyIndex } from '../index/key-index.ts';
-import { IndexLostError, type IndexPageError } from '../index/page-format.ts';
-import type { PageStore } from '../index/page-store.ts';
-import { checkpointName, type LoadedCheckpoint } from './checkpoint.ts';
+import { IndexRebuildNeededError, type IndexPageError } from '../index/page-format.ts';
+import type { IndexPageStore } from '../index/page-store.ts';
+import { checkpointFileName, type LoadedCheckpoint } from './checkpoint.ts';
 import { CheckpointSchedule } from './checkpoint-schedule.ts';
-import { Commits } from './commits.ts';
-import { DeadRows } from './dead-rows.ts';
+import { LogCommitter } from './commits.ts';
+import { DeadRowTracker } from './dead-rows.ts';
 import { BackendFormatError } from './format-error.ts';
-import { Housekeeping } from './housekeeping.ts';
+import { DiskHousekeeping } from './housekeeping.ts';
 import { openIndexFiles, removeStaleIndexFiles } from './index-files.ts';
 import type { LogBackendOptions } from './log-backend.ts';
-import { LogState } from './log-state.ts';
-import { LogStore } from './log-store.ts';
-import { createLog, openLogFiles } from './open-log.ts';
-import { Replay } from './replay.ts';
-import { RewriteSchedule } from './rewrite-schedule.ts';
-import { SegmentReaders } from './segment-readers.ts';
+import { LogCommitState } from './log-state.ts';
+import { SegmentStore } from './log-store.ts';
+import { createFirstSegment, openLogFiles } from './open-log.ts';
+import { LogReplay } from './replay.ts';
+import { SegmentRewriteScheduler } from './rewrite-schedule.ts';
+import { SegmentReaderPool } from './segment-readers.ts';
 import { verifyStore } from './verify-store.ts';
 
-export class StoreParts {
+export class StoreComponents {
   readonly options: LogBackendOptions;
   readonly disk: Disk;
   readonly dir: string;
   readonly clock: Clock;
   /** True for a build: the calling thread writes everything, and nothing is read before the end. */
   readonly isBuild: boolean;
-  readonly readers: SegmentReaders;
+  readonly readers: SegmentReaderPool;
   /** Writes and syncs commits. */
   readonly thread: DiskThread;
-  readonly state = new LogState();
-  readonly pages: PageStore;
+  readonly state = new LogCommitState();
+  readonly pages: IndexPageStore;
   /** Name of the file with the pages. */
   readonly pagesName: string;
   readonly index: KeyIndex;
-  readonly log: LogStore;
-  readonly dead: DeadRows;
-  readonly housekeeping: Housekeeping;
+  readonly log: SegmentStore;
+  readonly dead: DeadRowTracker;
+  readonly housekeeping: DiskHousekeeping;
   readonly checkpoints: CheckpointSchedule;
-  readonly commits: Commits;
-  readonly rewrites: RewriteSchedule;
+  readonly commits: LogCommitter;
+  readonly rewrites: SegmentRewriteScheduler;
   /** What the replay of the log found. */
-  readonly replayed: Pick<Replay, 'damaged' | 'incomplete' | 'torn'>;
+  readonly replayed: Pick<LogReplay, 'damaged' | 'incomplete' | 'torn'>;
 
   /** Why the store cannot be written any more. */
-  failure: DiskError | IndexLostError | undefined;
+  failure: DiskError | IndexRebuildNeededError | undefined;
   isClosed = false;
   /** The store is closed to its users, but still writes its last commit and checkpoint. */
   isClosing = false;
@@ -76,45 +76,45 @@ export class StoreParts {
     this.isBuild = isBuild;
     const stat = disk.stat(dir);
     if (stat !== undefined && !stat.isDirectory) throw new BackendFormatError(dir, 'not a revision log directory');
-    if (stat === undefined) makeDirs(disk, dir, 0o700);
-    this.readers = new SegmentReaders(disk, options.openSegmentsMax);
+    if (stat === undefined) makeDirsDurably(disk, dir, 0o700);
+    this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
     const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged: options.opensDamaged === true });
     // Check this before anything is created, so that the next start finds the same.
-    if (opened.fresh && disk.stat(`${dir}/${checkpointName}`) !== undefined)
-      throw new CorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
-    const files = opened.fresh ? [createLog(disk, dir)] : opened.files;
+    if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
+      throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
+    const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
     const { pages, name, loaded, lost } = openIndexFiles({ disk, dir, cacheBytes }, lostIndex);
     this.pages = pages;
     this.pagesName = name;
-    this.housekeeping = new Housekeeping(this);
-    this.log = new LogStore(pages, (f) => this.housekeeping.removeFile(f));
+    this.housekeeping = new DiskHousekeeping(this);
+    this.log = new SegmentStore(pages, (f) => this.housekeeping.removeFile(f));
     this.log.setFiles(files);
     this.thread = disk.thread('revlog');
     try {
-      if (failedSyncSeen(disk, dir)) this.#writeAnew();
+      if (hasFailedSyncMarker(disk, dir)) this.#recopyLastSegments();
       this.index = new KeyIndex(pages, loaded?.state.roots ?? { keys: 0, leases: 0, buckets: 0 }, options.indexRunBytes);
-      this.dead = new DeadRows(this.log, log);
+      this.dead = new DeadRowTracker(this.log, log);
       this.checkpoints = new CheckpointSchedule(this);
-      this.commits = new Commits(this);
-      this.rewrites = new RewriteSchedule(this);
-      const replay = new Replay(this, opened.durable);
+      this.commits = new LogCommitter(this);
+      this.rewrites = new SegmentRewriteScheduler(this);
+      const replay = new LogReplay(this, opened.durable);
       this.#readLog(replay, loaded, opened.fresh, lost);
       this.replayed = replay;
       this.verify();
     } catch (error) {
-      markFailedSync(options, error);
+      writeFailedSyncMarker(options, error);
       this.thread.close();
       this.housekeeping.close();
       for (const f of files) f.file.close();
       pages.close();
       throw error;
     }
-    pages.onDamage = (error) => this.#indexDamaged(error);
+    pages.onDamage = (error) => this.#onIndexCorrupt(error);
     removeStaleIndexFiles(disk, dir, name);
     for (const path of opened.unremoved) this.housekeeping.remove(path);
   }
 
-  #readLog(replay: Replay, loaded: LoadedCheckpoint | undefined, fresh: boolean, lost: string): void {
+  #readLog(replay: LogReplay, loaded: LoadedCheckpoint | undefined, fresh: boolean, lost: string): void {
     if (loaded !== undefined) replay.fromCheckpoint(loaded.state, loaded.directory);
     else if (fresh) this.commits.startLog(this.log.tail);
     else {
@@ -129,13 +129,13 @@ export class StoreParts {
    * After a failed sync: copies the last two segments, the only ones with writes since the last
    * successful sync.
    */
-  #writeAnew(): void {
+  #recopyLastSegments(): void {
     const { disk, dir, log, readers } = this;
     const report = this.options.log;
     for (const f of log.files.slice(-2)) {
       report.warn('writing a log segment anew after a failed sync', { path: f.path });
       const bytes = f.file.size();
-      f.file = writeAnew({ disk, log: report }, f.file, { path: f.path, temporary: `${f.path}.tmp`, bytes, length: bytes });
+      f.file = rewriteFileDurably({ disk, log: report }, f.file, { path: f.path, temporary: `${f.path}.tmp`, bytes, length: bytes });
       if (f !== log.tail) {
         f.finished(readers);
         continue;
@@ -145,7 +145,7 @@ export class StoreParts {
       f.file.close();
       f.file = file;
     }
-    clearFailedSync(disk, dir);
+    clearFailedSyncMarker(disk, dir);
   }
 
   /** Nothing is read or written any more. */
@@ -158,15 +158,15 @@ export class StoreParts {
     if (this.failure instanceof DiskError || this.isDisposed) return;
     this.options.log.error('the backend cannot be written', { path: error.path, op: error.op, code: error.code });
     this.#endWrites(error);
-    markFailedSync(this.options, error);
+    writeFailedSyncMarker(this.options, error);
     this.options.onError?.(error);
   };
 
-  #endWrites(error: DiskError | IndexLostError): void {
+  #endWrites(error: DiskError | IndexRebuildNeededError): void {
     this.failure = error;
     this.commits.refuse(error);
-    this.checkpoints.refuseWanted(error);
-    this.commits.tellCaughtUp();
+    this.checkpoints.rejectPendingRequests(error);
+    this.commits.notifyCaughtUp();
   }
 
   /**
@@ -176,10 +176,10 @@ export class StoreParts {
    *
    * @returns the error for whoever needed the page
    */
-  #indexDamaged(error: IndexPageError): Error {
+  #onIndexCorrupt(error: IndexPageError): Error {
     // The directory may already belong to the store that replaced this one.
     if (this.isDisposed) return new StoreClosedError();
-    const lost = new IndexLostError(this.dir, error);
+    const lost = new IndexRebuildNeededError(this.dir, error);
     if (this.#isIndexLost) return lost;
     this.#isIndexLost = true;
     if (this.failure === undefined) this.#endWrites(lost);
@@ -201,12 +201,12 @@ export class StoreParts {
   /** Closes files and threads, and refuses what waits for them. */
   dispose(): void {
     const closed = new StoreClosedError();
-    this.commits.tellCaughtUp();
+    this.commits.notifyCaughtUp();
     this.commits.cancel();
     this.housekeeping.cancel();
     this.checkpoints.cancel();
     this.commits.refuse(closed);
-    this.checkpoints.refuseAll(closed);
+    this.checkpoints.rejectAllWaiters(closed);
     this.thread.close();
     this.housekeeping.close();
     this.log.close();

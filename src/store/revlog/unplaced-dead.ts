@@ -5,7 +5,7 @@
  *
  * There are at most as many as the segment has rows in unreadable places; on a healthy disk, none.
  */
-export class UnplacedDead {
+export class UnmarkedDeadRows {
   /** By revision: the number of rows that were added before it. */
   readonly #order = new Map<string, number>();
   /** Main and sub revisions, alternating, in the order in which they were added. */

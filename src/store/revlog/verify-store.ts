@@ -4,12 +4,12 @@
  */
 import { invariant } from '../../base/invariant.ts';
 import type { KeyIndex } from '../index/key-index.ts';
-import type { PageStore } from '../index/page-store.ts';
-import { verifyPages } from '../index/verify-pages.ts';
-import type { LogState } from './log-state.ts';
-import type { LogStore } from './log-store.ts';
+import type { IndexPageStore } from '../index/page-store.ts';
+import { verifyIndexPageOwnership } from '../index/verify-pages.ts';
+import type { LogCommitState } from './log-state.ts';
+import type { SegmentStore } from './log-store.ts';
 
-export function verifyStore(index: KeyIndex, pages: PageStore, log: LogStore, state: LogState): void {
+export function verifyStore(index: KeyIndex, pages: IndexPageStore, log: SegmentStore, state: LogCommitState): void {
   let versions = 0;
   index.verify((_key, version) => {
     versions++;
@@ -17,7 +17,7 @@ export function verifyStore(index: KeyIndex, pages: PageStore, log: LogStore, st
   });
   invariant(versions === state.liveRows, 'live rows and versions are the same', { versions, liveRows: state.liveRows });
   pages.verify();
-  verifyPages(
+  verifyIndexPageOwnership(
     pages,
     index.roots,
     log.files.flatMap((f) => f.bitmaps),

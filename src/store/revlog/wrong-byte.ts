@@ -11,7 +11,7 @@ const lengthAt = 4;
 const typeAt = 8;
 
 /** Undoes the step of the checksum over one byte, by the highest byte of its state. */
-const stepBack = Int32Array.from({ length: 256 }, (_, byte) => {
+const reverseCrcTable = Int32Array.from({ length: 256 }, (_, byte) => {
   let state = byte << 24;
   for (let bit = 0; bit < 8; bit++) state = state < 0 ? ((state ^ polynomial) << 1) | 1 : state << 1;
   return state;
@@ -21,13 +21,13 @@ const stepBack = Int32Array.from({ length: 256 }, (_, byte) => {
  * @param record  exactly the bytes of one record, whose length field may be wrong
  * @returns a corrected copy if one byte explains the wrong checksum; otherwise `record` itself
  */
-export function withoutWrongByte(record: Buffer): Buffer {
+export function correctSingleByteError(record: Buffer): Buffer {
   if (record.length <= typeAt || record.readUInt32LE(lengthAt) !== record.length) return record;
   // The checksum is linear: the difference is that of the wrong bits alone, followed by zeros.
   let difference = crc32c(0, record, lengthAt) ^ record.readUInt32LE(0);
   let wrong: { readonly at: number; readonly bits: number } | undefined;
   for (let at = record.length - 1; at >= typeAt && difference !== 0; at--) {
-    difference = (difference << 8) ^ (stepBack[difference >>> 24] as number);
+    difference = (difference << 8) ^ (reverseCrcTable[difference >>> 24] as number);
     // The first byte wins, since a long value may have one that fits by chance.
     if (difference >>> 8 === 0) wrong = { at, bits: difference };
   }

@@ -3,17 +3,17 @@
  * after some microseconds of work, and return the new table in the turn in which it is complete.
  */
 import type { Backend, RowScan } from '../backend.ts';
-import { type Run, RunCursor } from './run-block.ts';
-import { TimesTable } from './times-table.ts';
+import { type RevisionTimeRun, TimeRunCursor } from './run-block.ts';
+import { RevisionTimesTable } from './times-table.ts';
 
 /** Adds to the new table what it should contain of a run that lasts until `end`. */
-type Enter = (run: Run, end: number, into: TimesTable) => Iterable<void>;
+type RunTransform = (run: RevisionTimeRun, end: number, into: RevisionTimesTable) => Iterable<void>;
 
-function* rebuilt(from: TimesTable, enter: Enter): Generator<void, TimesTable, void> {
-  const into = new TimesTable();
+function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Generator<void, RevisionTimesTable, void> {
+  const into = new RevisionTimesTable();
   /** The newest revision that was processed. */
   let seen = 0;
-  let run: Run | undefined;
+  let run: RevisionTimeRun | undefined;
   let number = from.blocks[0]?.number ?? 0;
   let runsSeen = 0;
   function* enterUpTo(end: number): Iterable<void> {
@@ -27,7 +27,7 @@ function* rebuilt(from: TimesTable, enter: Enter): Generator<void, TimesTable, v
     if (block === undefined) break;
     if (block.number !== number) runsSeen = 0;
     number = block.number;
-    const runs = new RunCursor(block.bytes);
+    const runs = new TimeRunCursor(block.bytes);
     let count = 0;
     while (runs.next()) {
       if (++count <= runsSeen) continue;
@@ -50,8 +50,8 @@ function* rebuilt(from: TimesTable, enter: Enter): Generator<void, TimesTable, v
 }
 
 /** Replaces unknown times by those that another table knows. */
-export function filled(from: TimesTable, other: TimesTable): Generator<void, TimesTable, void> {
-  return rebuilt(from, function* (run, end, into) {
+export function fillUnknownTimes(from: RevisionTimesTable, other: RevisionTimesTable): Generator<void, RevisionTimesTable, void> {
+  return rebuildTimesTable(from, function* (run, end, into) {
     if (run.time > 0) {
       into.begin(run);
       return;
@@ -66,11 +66,11 @@ export function filled(from: TimesTable, other: TimesTable): Generator<void, Tim
 }
 
 /** Changes times or users. @param change  the new run, and the last revision for which it is right */
-export function converted(
-  from: TimesTable,
-  change: (run: Run) => { readonly run: Run; readonly last: number },
-): Generator<void, TimesTable, void> {
-  return rebuilt(from, function* (run, end, into) {
+export function mapTimesTableRuns(
+  from: RevisionTimesTable,
+  change: (run: RevisionTimeRun) => { readonly run: RevisionTimeRun; readonly last: number },
+): Generator<void, RevisionTimesTable, void> {
+  return rebuildTimesTable(from, function* (run, end, into) {
     for (let { first } = run; first <= end;) {
       const changed = change({ ...run, first });
       into.begin(changed.run);
@@ -84,10 +84,10 @@ export function converted(
  * Removes runs before a compacted revision of which the store has no more rows. @throws the scan's
  * errors, if the store was replaced
  */
-export function* trimmed(from: TimesTable, backend: Pick<Backend, 'scan'>, compacted: number): Generator<void, TimesTable, void> {
-  const alive = new AliveRevisions(backend.scan(0, compacted, { onCorrupt: () => undefined }));
+export function* trimCompactedTimes(from: RevisionTimesTable, backend: Pick<Backend, 'scan'>, compacted: number): Generator<void, RevisionTimesTable, void> {
+  const alive = new LiveRevisions(backend.scan(0, compacted, { onCorrupt: () => undefined }));
   try {
-    return yield* rebuilt(from, function* (run, end, into) {
+    return yield* rebuildTimesTable(from, function* (run, end, into) {
       if (end < compacted) {
         yield* alive.upTo(run.first);
         if (alive.next > end) return;
@@ -102,7 +102,7 @@ export function* trimmed(from: TimesTable, backend: Pick<Backend, 'scan'>, compa
 /** Number of rows between two pauses. */
 const rowsPerStep = 16;
 
-class AliveRevisions {
+class LiveRevisions {
   readonly #scan: RowScan;
   /** The first revision with a row at or after the requested one; Infinity at the end. */
   next = 0;

@@ -9,22 +9,22 @@
  *
  * Before the first run of a block, the revision is 0, the time 0, and the user '' with number 0.
  */
-import { DecodeError, Reader } from '../../api/proto-io.ts';
-import { utf8 } from '../../base/bytes.ts';
+import { ProtoDecodeError, ProtoReader } from '../../api/proto-io.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import { writeVarint } from '../../base/varint.ts';
 
 /**
  * Size at which a block is closed. A lookup decodes one block, with some hundred runs, in 0.03 ms.
  */
-export const blockBytes = 2048;
+export const timeRunBlockBytes = 2048;
 /** Longest user name that is stored, in UTF-16 units. A longer one is truncated. */
 const nameMax = 80;
 /** Two numbers of at most eight bytes, a length, and a name with at most three bytes per unit. */
 const runBytesMax = 18 + 3 * (nameMax + 1);
 
-const userIs = { same: 0, named: 1, added: 2, unknown: 3 } as const;
+const userTag = { same: 0, named: 1, added: 2, unknown: 3 } as const;
 
-export interface Run {
+export interface RevisionTimeRun {
   /** The first revision. The run lasts until that of the next run. */
   readonly first: number;
   /** Seconds since 1970; 0 if unknown. */
@@ -33,7 +33,7 @@ export interface Run {
   readonly user: string | undefined;
 }
 
-export class RunBlock {
+export class TimeRunBlock {
   /** Sequence number of the block in its table. */
   readonly number: number;
   /** The first revision. */
@@ -42,7 +42,7 @@ export class RunBlock {
   oldest = Infinity;
   /** The latest known time; 0 if there is none. */
   newest = 0;
-  #bytes = Buffer.allocUnsafeSlow(blockBytes);
+  #bytes = Buffer.allocUnsafeSlow(timeRunBlockBytes);
   #used = 0;
   #revision = 0;
   #time = 0;
@@ -60,21 +60,21 @@ export class RunBlock {
   }
 
   get isFull(): boolean {
-    return this.#used + runBytesMax > blockBytes;
+    return this.#used + runBytesMax > timeRunBlockBytes;
   }
 
-  add({ first, time, user }: Run): void {
+  add({ first, time, user }: RevisionTimeRun): void {
     const name = user === undefined || user.length <= nameMax ? user : `${user.slice(0, nameMax)}…`;
     const known = name === undefined ? undefined : this.#names.get(name);
     const kind =
-      name === undefined ? userIs.unknown : name === this.#user ? userIs.same : known === undefined ? userIs.added : userIs.named;
+      name === undefined ? userTag.unknown : name === this.#user ? userTag.same : known === undefined ? userTag.added : userTag.named;
     const change = time - this.#time;
     const out = this.#bytes;
     let at = writeVarint(out, this.#used, first - this.#revision);
     at = writeVarint(out, at, 4 * (change < 0 ? -2 * change - 1 : 2 * change) + kind);
-    if (kind === userIs.named) at = writeVarint(out, at, known as number);
-    else if (kind === userIs.added) {
-      const text = utf8(name as string);
+    if (kind === userTag.named) at = writeVarint(out, at, known as number);
+    else if (kind === userTag.added) {
+      const text = utf8Bytes(name as string);
       at = writeVarint(out, at, text.length);
       out.set(text, at);
       at += text.length;
@@ -97,20 +97,20 @@ export class RunBlock {
 }
 
 /** Iterates over the runs of a block. */
-export class RunCursor implements Run {
+export class TimeRunCursor implements RevisionTimeRun {
   first = 0;
   time = 0;
   user: string | undefined = '';
-  readonly #reader: Reader;
+  readonly #reader: ProtoReader;
   readonly #end: number;
   readonly #names = [''];
 
   constructor(bytes: Uint8Array) {
-    this.#reader = new Reader(bytes);
+    this.#reader = new ProtoReader(bytes);
     this.#end = bytes.length;
   }
 
-  /** Returns false at the end. @throws DecodeError */
+  /** Returns false at the end. @throws ProtoDecodeError */
   next(): boolean {
     const r = this.#reader;
     if (r.pos >= this.#end) return false;
@@ -119,11 +119,11 @@ export class RunCursor implements Run {
     const kind = head % 4;
     const change = (head - kind) / 4;
     this.time += change % 2 === 0 ? change / 2 : -(change + 1) / 2;
-    if (kind === userIs.unknown) this.user = undefined;
-    else if (kind === userIs.added) this.#names.push((this.user = r.string()));
-    else if (kind === userIs.named) {
+    if (kind === userTag.unknown) this.user = undefined;
+    else if (kind === userTag.added) this.#names.push((this.user = r.string()));
+    else if (kind === userTag.named) {
       this.user = this.#names[r.varint32()];
-      if (this.user === undefined) throw new DecodeError('no such user in the block');
+      if (this.user === undefined) throw new ProtoDecodeError('no such user in the block');
     }
     return true;
   }

@@ -1,5 +1,5 @@
 /**
- * The file of a `TimesTable`. If it is lost, only the times are unknown. So no failure here reaches
+ * The file of a `RevisionTimesTable`. If it is lost, only the times are unknown. So no failure here reaches
  * the caller.
  *
  *     header   magic 'tsetcd-times', version (1 byte), 3 zeros; covered revision (f64), time in the
@@ -17,9 +17,9 @@ import { crc32c } from '../../base/crc32c.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile, type DiskOp, type DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import { DecodeError } from '../../api/proto-io.ts';
-import { blockBytes, type RunBlock, RunCursor } from './run-block.ts';
-import { TimesTable } from './times-table.ts';
+import { ProtoDecodeError } from '../../api/proto-io.ts';
+import { timeRunBlockBytes, type TimeRunBlock, TimeRunCursor } from './run-block.ts';
+import { RevisionTimesTable } from './times-table.ts';
 
 const magic = Buffer.from('tsetcd-times');
 const version = 1;
@@ -35,18 +35,18 @@ const stepBytes = 512 * 1024;
  * How much larger than the table the frames in the file may be before the file is rewritten, in
  * bytes.
  */
-const spareBytes = 64 * 1024;
+const slackBytes = 64 * 1024;
 /** Larger files are not read: twice the largest table, and the spare bytes. */
-export const timesBytesMax = 65 * 1024 * 1024;
+export const timesFileBytesMax = 65 * 1024 * 1024;
 /**
  * Maximum time in request ids that a power failure may lose, ms: the file is synced when they have
  * advanced by this.
  */
 const idStepMs = 1000;
 /** Pause after a failed write, ms. */
-const restMs = 60_000;
+const retryDelayMs = 60_000;
 
-export interface TimesFileOptions {
+export interface RevisionTimesFileOptions {
   readonly disk: Disk;
   readonly clock: Pick<Clock, 'mono'>;
   readonly log: Log;
@@ -55,31 +55,31 @@ export interface TimesFileOptions {
   readonly thread: DiskThread;
 }
 
-export class TimesFile {
-  readonly #options: TimesFileOptions;
+export class RevisionTimesFile {
+  readonly #options: RevisionTimesFileOptions;
   /**
    * Whether nothing is written any more, because the member has stopped or the file has a later
    * format.
    */
-  #isOver = false;
-  #restsUntil = -Infinity;
+  #isClosed = false;
+  #retryAtMs = -Infinity;
   /** Whether a write has failed, and none was begun since. */
   #hasFailed = false;
   #file: DiskFile | undefined;
   /** Whether the file is being rewritten under a temporary name. */
   #isDraft = false;
-  #table: TimesTable | undefined;
+  #table: RevisionTimesTable | undefined;
   /**
    * The part of the table that is in the file: everything before this block, and this many of its
    * bytes.
    */
-  #block: RunBlock | undefined;
+  #block: TimeRunBlock | undefined;
   #blockBytes = 0;
   #end = headerBytes;
   #covered = 0;
   #idMs = 0;
 
-  constructor(options: TimesFileOptions) {
+  constructor(options: RevisionTimesFileOptions) {
     this.#options = options;
   }
 
@@ -89,12 +89,12 @@ export class TimesFile {
   }
 
   /** Reads the valid part of the file. */
-  read(): TimesTable {
+  read(): RevisionTimesTable {
     const { disk, path, log } = this.#options;
-    const table = new TimesTable();
+    const table = new RevisionTimesTable();
     try {
       const stat = disk.stat(path);
-      if (stat === undefined || stat.bytes > timesBytesMax) return table;
+      if (stat === undefined || stat.bytes > timesFileBytesMax) return table;
       const file = disk.open(path, { write: false });
       const bytes = Buffer.alloc(stat.bytes);
       try {
@@ -103,16 +103,16 @@ export class TimesFile {
         file.close();
       }
       if (bytes.subarray(0, magic.length).equals(magic) && (bytes[magic.length] as number) > version) {
-        this.#isOver = true;
+        this.#isClosed = true;
         log.warn('the times of revisions are of a later version; none are kept until that version is back', { path });
         return table;
       }
       if (readAll(bytes, table)) this.#idMs = bytes.readDoubleLE(24);
       else log.warn('the times of revisions are damaged; some are unknown', { path });
     } catch (error) {
-      if (!(error instanceof DiskError || error instanceof DecodeError)) throw error;
+      if (!(error instanceof DiskError || error instanceof ProtoDecodeError)) throw error;
       log.warn('the times of revisions cannot be read; they are unknown', { path, error: error.message });
-      return new TimesTable();
+      return new RevisionTimesTable();
     }
     return table;
   }
@@ -123,13 +123,13 @@ export class TimesFile {
    *
    * @param bytesMax  the size of the first job
    */
-  write(table: TimesTable, idMs: number, bytesMax = stepBytes): void {
-    if (this.#isOver || this.#options.clock.mono() < this.#restsUntil) return;
+  write(table: RevisionTimesTable, idMs: number, bytesMax = stepBytes): void {
+    if (this.#isClosed || this.#options.clock.mono() < this.#retryAtMs) return;
     const ageMs = idMs - this.#idMs;
     if (table === this.#table && table.last === this.#covered && ageMs < idStepMs) return;
     try {
-      if (table !== this.#table || this.#end > 2 * table.bytes + spareBytes) this.#beginAnew(table);
-      this.#writeOn(table, idMs, bytesMax);
+      if (table !== this.#table || this.#end > 2 * table.bytes + slackBytes) this.#startNewFile(table);
+      this.#continueWriting(table, idMs, bytesMax);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       this.#failed(error);
@@ -137,18 +137,18 @@ export class TimesFile {
   }
 
   /** Whether the file was written from another table than this one. */
-  hasOtherThan(table: TimesTable): boolean {
+  isFromOtherTable(table: RevisionTimesTable): boolean {
     return this.#table !== undefined && this.#table !== table;
   }
 
   /** Like `write`, but only after a failure, and without waiting for the end of the pause. */
-  retry(table: TimesTable, idMs: number, bytesMax?: number): void {
+  retry(table: RevisionTimesTable, idMs: number, bytesMax?: number): void {
     if (!this.#hasFailed) return;
-    this.#restsUntil = -Infinity;
+    this.#retryAtMs = -Infinity;
     this.write(table, idMs, bytesMax);
   }
 
-  #beginAnew(table: TimesTable): void {
+  #startNewFile(table: RevisionTimesTable): void {
     const { disk, path } = this.#options;
     this.#hasFailed = false;
     this.#file?.close();
@@ -161,7 +161,7 @@ export class TimesFile {
     this.#end = headerBytes;
   }
 
-  #writeOn(table: TimesTable, idMs: number, bytesMax: number): void {
+  #continueWriting(table: RevisionTimesTable, idMs: number, bytesMax: number): void {
     const { path, thread } = this.#options;
     const file = this.#file as DiskFile;
     const ops: DiskOp[] = [];
@@ -182,19 +182,19 @@ export class TimesFile {
     thread.submit(ops, (error) => {
       if (file !== this.#file) return;
       if (error !== undefined) this.#failed(error);
-      else if (this.#isDraft) this.#writeOn(table, idMs, stepBytes);
+      else if (this.#isDraft) this.#continueWriting(table, idMs, stepBytes);
     });
   }
 
   /** Returns frames for the next blocks, up to `bytesMax`. */
-  #nextFrames(table: TimesTable, bytesMax: number): Uint8Array {
+  #nextFrames(table: RevisionTimesTable, bytesMax: number): Uint8Array {
     const { blocks } = table;
     const out: Uint8Array[] = [];
     let bytes = 0;
     const first = blocks[0];
     let i = first === undefined || this.#block === undefined ? 0 : Math.max(0, this.#block.number - first.number);
     for (; i < blocks.length && bytes < bytesMax; i++) {
-      const block = blocks[i] as RunBlock;
+      const block = blocks[i] as TimeRunBlock;
       const from = block === this.#block ? this.#blockBytes : 0;
       const content = block.bytes.subarray(from);
       this.#block = block;
@@ -213,26 +213,26 @@ export class TimesFile {
       path,
       error: error.message,
     });
-    this.#restsUntil = clock.mono() + restMs;
+    this.#retryAtMs = clock.mono() + retryDelayMs;
     this.#hasFailed = true;
-    this.#leave();
+    this.#closeFile();
   }
 
   /** Closes the file. Submitted jobs are still completed. */
-  #leave(): void {
+  #closeFile(): void {
     this.#file?.close();
     this.#file = undefined;
     this.#table = undefined;
   }
 
   close(): void {
-    this.#isOver = true;
-    this.#leave();
+    this.#isClosed = true;
+    this.#closeFile();
   }
 }
 
-function readAll(bytes: Buffer, table: TimesTable): boolean {
-  const steps = decodeTimes(bytes, table);
+function readAll(bytes: Buffer, table: RevisionTimesTable): boolean {
+  const steps = decodeRevisionTimes(bytes, table);
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -263,12 +263,12 @@ function encodeFrame(content: Uint8Array, isFirst: boolean): Uint8Array {
  * Adds a file's content to an empty table, one block at a time. @returns false if something is
  * missing
  */
-export function* decodeTimes(b: Buffer, table: TimesTable): Generator<void, boolean, void> {
+export function* decodeRevisionTimes(b: Buffer, table: RevisionTimesTable): Generator<void, boolean, void> {
   if (b.length < headerBytes || !b.subarray(0, magic.length).equals(magic)) return false;
   const isSound = b.readUInt32LE(36) === crc32c(0, b, 0, 36);
   const covered = isSound ? b.readDoubleLE(16) : 0;
   const end = isSound ? b.readUInt32LE(32) : b.length;
-  const block = Buffer.allocUnsafe(blockBytes);
+  const block = Buffer.allocUnsafe(timeRunBlockBytes);
   let used = 0;
   let at = headerBytes;
   while (at + frameHead <= b.length) {
@@ -281,7 +281,7 @@ export function* decodeTimes(b: Buffer, table: TimesTable): Generator<void, bool
       used = 0;
       yield;
     }
-    if (content.length === 0 || used + content.length > blockBytes) break;
+    if (content.length === 0 || used + content.length > timeRunBlockBytes) break;
     block.set(content, used);
     used += content.length;
     at += frameHead + content.length;
@@ -293,13 +293,13 @@ export function* decodeTimes(b: Buffer, table: TimesTable): Generator<void, bool
   return isWhole;
 }
 
-function addRuns(bytes: Uint8Array, table: TimesTable): void {
-  const runs = new RunCursor(bytes);
+function addRuns(bytes: Uint8Array, table: RevisionTimesTable): void {
+  const runs = new TimeRunCursor(bytes);
   while (runs.next()) table.begin(runs);
 }
 
-/** The sender's clock in what `encodeTimes` made, ms since 1970; 0 if it did not tell, like earlier versions. */
-export const senderNowMs = (b: Buffer): number =>
+/** The sender's clock in what `encodeRevisionTimes` made, ms since 1970; 0 if it did not tell, like earlier versions. */
+export const readSenderClockMs = (b: Buffer): number =>
   b.length < headerBytes || b.readUInt32LE(36) !== crc32c(0, b, 0, 36) ? 0 : b.readDoubleLE(24);
 
 /**
@@ -308,7 +308,7 @@ export const senderNowMs = (b: Buffer): number =>
  *
  * @param nowMs  the time on the clock here, ms since 1970, in place of that in a request id
  */
-export function* encodeTimes(table: TimesTable, from: number, nowMs = 0): Generator<Uint8Array, void, void> {
+export function* encodeRevisionTimes(table: RevisionTimesTable, from: number, nowMs = 0): Generator<Uint8Array, void, void> {
   const contents = table.blocksFrom(from).map((block) => block.bytes);
   const end = contents.reduce((sum, content) => sum + frameHead + content.length, headerBytes);
   yield encodeHeader(table.last, nowMs, end);

@@ -2,7 +2,7 @@
  * Contains in memory when revisions were written and by which user, as encoded runs of a few bytes
  * each.
  */
-import { type Run, RunBlock, RunCursor } from './run-block.ts';
+import { type RevisionTimeRun, TimeRunBlock, TimeRunCursor } from './run-block.ts';
 
 /**
  * Maximum size of a table in memory, which is enough for at least five million runs. Beyond it, the
@@ -10,9 +10,9 @@ import { type Run, RunBlock, RunCursor } from './run-block.ts';
  */
 const tableBytesMax = 32 * 1024 * 1024;
 
-export class TimesTable {
+export class RevisionTimesTable {
   /** Ascending by revision and number. Only the last one grows. */
-  readonly #blocks: RunBlock[] = [];
+  readonly #blocks: TimeRunBlock[] = [];
   /** The newest revision that the table covers. */
   last = 0;
   /** The newest known time, in seconds since 1970. */
@@ -20,9 +20,9 @@ export class TimesTable {
   #time = 0;
   #user: string | undefined;
   #closedBytes = 0;
-  #decoded: { readonly block?: RunBlock; readonly bytes: number; readonly runs: readonly Run[] } = { bytes: 0, runs: [] };
+  #decoded: { readonly block?: TimeRunBlock; readonly bytes: number; readonly runs: readonly RevisionTimeRun[] } = { bytes: 0, runs: [] };
 
-  get blocks(): readonly RunBlock[] {
+  get blocks(): readonly TimeRunBlock[] {
     return this.#blocks;
   }
 
@@ -32,12 +32,12 @@ export class TimesTable {
   }
 
   /** Whether the time of the newest revision is unknown. */
-  get endsUnknown(): boolean {
+  get isLatestTimeUnknown(): boolean {
     return this.#time <= 0;
   }
 
   /** The blocks that contain a revision or a later one. */
-  blocksFrom(revision: number): readonly RunBlock[] {
+  blocksFrom(revision: number): readonly TimeRunBlock[] {
     return this.#blocks.slice(Math.max(0, lastUpTo(this.#blocks, revision)));
   }
 
@@ -53,7 +53,7 @@ export class TimesTable {
   }
 
   /** Begins a new run after `last`, which ends the previous one. */
-  begin(run: Run): void {
+  begin(run: RevisionTimeRun): void {
     if (run.time === this.#time && run.user === this.#user && this.#blocks.length > 0) {
       this.last = run.first;
       return;
@@ -64,9 +64,9 @@ export class TimesTable {
         block.close();
         this.#closedBytes += block.bytes.length;
       }
-      block = new RunBlock(block === undefined ? 0 : block.number + 1, run.first);
+      block = new TimeRunBlock(block === undefined ? 0 : block.number + 1, run.first);
       this.#blocks.push(block);
-      while (this.#closedBytes > tableBytesMax) this.#closedBytes -= (this.#blocks.shift() as RunBlock).bytes.length;
+      while (this.#closedBytes > tableBytesMax) this.#closedBytes -= (this.#blocks.shift() as TimeRunBlock).bytes.length;
     }
     block.add(run);
     this.#time = run.time;
@@ -76,8 +76,8 @@ export class TimesTable {
   }
 
   /** A copy that ends with this revision. Whole blocks are shared. */
-  upTo(revision: number): TimesTable {
-    const copy = new TimesTable();
+  upTo(revision: number): RevisionTimesTable {
+    const copy = new RevisionTimesTable();
     const at = lastUpTo(this.#blocks, revision);
     const last = this.#blocks[at];
     for (const block of this.#blocks.slice(0, Math.max(0, at))) {
@@ -87,21 +87,21 @@ export class TimesTable {
     // An impossible time, so that `begin` does not treat the next run as a continuation of the
     // previous one.
     copy.#time = -1;
-    const runs = new RunCursor(last?.bytes ?? new Uint8Array(0));
+    const runs = new TimeRunCursor(last?.bytes ?? new Uint8Array(0));
     while (runs.next() && runs.first <= revision) copy.begin(runs);
     copy.last = revision;
     return copy;
   }
 
   /** A copy that contains only these revisions. Whole blocks are shared. Nothing can be added to it. */
-  within(first: number, last: number): TimesTable {
+  within(first: number, last: number): RevisionTimesTable {
     const copy = this.upTo(last);
     const blocks = copy.#blocks;
     const at = lastUpTo(blocks, first);
     if (at < 0) return copy;
-    const old = blocks[at] as RunBlock;
-    const block = new RunBlock(old.number, first);
-    const runs = runsIn(old);
+    const old = blocks[at] as TimeRunBlock;
+    const block = new TimeRunBlock(old.number, first);
+    const runs = decodeRuns(old);
     const from = lastUpTo(runs, first);
     for (const run of runs.slice(from)) block.add({ ...run, first: Math.max(first, run.first) });
     blocks.splice(0, at + 1, block);
@@ -109,30 +109,30 @@ export class TimesTable {
   }
 
   /** The run that contains a revision; undefined if the table does not cover it. */
-  find(revision: number): Run | undefined {
+  find(revision: number): RevisionTimeRun | undefined {
     return this.stretch(revision)?.run;
   }
 
   /** The run that contains a revision, and the last revision of that run. */
-  stretch(revision: number): { readonly run: Run; readonly last: number } | undefined {
+  stretch(revision: number): { readonly run: RevisionTimeRun; readonly last: number } | undefined {
     if (revision > this.last) return undefined;
     const at = lastUpTo(this.#blocks, revision);
     const block = this.#blocks[at];
     if (block === undefined) return undefined;
-    const runs = this.#runsOf(block);
+    const runs = this.#cachedRuns(block);
     const i = lastUpTo(runs, revision);
     const last = (runs[i + 1] ?? this.#blocks[at + 1])?.first;
-    return { run: runs[i] as Run, last: last === undefined ? this.last : last - 1 };
+    return { run: runs[i] as RevisionTimeRun, last: last === undefined ? this.last : last - 1 };
   }
 
   /**
    * The runs of a block. Those of the last used block are cached, since most lookups come in
    * sequence.
    */
-  #runsOf(block: RunBlock): readonly Run[] {
+  #cachedRuns(block: TimeRunBlock): readonly RevisionTimeRun[] {
     const { bytes } = block;
     if (this.#decoded.block === block && this.#decoded.bytes === bytes.length) return this.#decoded.runs;
-    const runs = runsIn(block);
+    const runs = decodeRuns(block);
     this.#decoded = { block, bytes: bytes.length, runs };
     return runs;
   }
@@ -143,12 +143,12 @@ export class TimesTable {
    */
   at(time: number): number | undefined {
     for (let i = this.#blocks.length - 1; i >= 0; i--) {
-      const block = this.#blocks[i] as RunBlock;
+      const block = this.#blocks[i] as TimeRunBlock;
       if (block.oldest > time) continue;
       const behind = this.#blocks[i + 1]?.first ?? this.last + 1;
       let found = 0;
       let isOpen = false;
-      const runs = new RunCursor(block.bytes);
+      const runs = new TimeRunCursor(block.bytes);
       while (runs.next()) {
         if (isOpen) found = runs.first - 1;
         isOpen = runs.time > 0 && runs.time <= time;
@@ -173,9 +173,9 @@ export class TimesTable {
   }
 }
 
-function runsIn({ bytes }: RunBlock): Run[] {
-  const runs: Run[] = [];
-  const cursor = new RunCursor(bytes);
+function decodeRuns({ bytes }: TimeRunBlock): RevisionTimeRun[] {
+  const runs: RevisionTimeRun[] = [];
+  const cursor = new TimeRunCursor(bytes);
   while (cursor.next()) runs.push({ first: cursor.first, time: cursor.time, user: cursor.user });
   return runs;
 }

@@ -3,58 +3,58 @@
  * would take longer than everything else in a short command.
  */
 import type { Duplex } from 'node:stream';
-import { Writer } from '../../api/proto-io.ts';
+import { ProtoWriter } from '../../api/proto-io.ts';
 import {
-  ErrorCode,
-  Flag,
-  frameBytesMax,
-  frameHeaderBytes,
-  FrameType,
+  Http2ErrorCode,
+  Http2Flag,
+  http2FrameBytesMax,
+  http2FrameHeaderBytes,
+  Http2FrameType,
   H2Error,
-  initialWindowBytes,
-  preface,
+  initialFlowWindowBytes,
+  http2Preface,
   readUint32,
-  Setting,
-  windowBytesMax,
+  Http2Setting,
+  flowWindowBytesMax,
   writeFrameHeader,
   writeGoaway,
-  writePing,
+  writePingFrame,
   writeRstStream,
-  writeSettings,
+  writeSettingsFrame,
   writeSettingsAck,
   writeWindowUpdate,
 } from './frames.ts';
-import { HpackDecoder, type HeaderEntry } from './hpack-decoder.ts';
-import { writeLiteral } from './hpack-encoder.ts';
+import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
+import { writeHpackLiteral } from './hpack-encoder.ts';
 
 /** Longest block of response headers; grpc-go's clients accept 16 MiB. */
 const headerBytesMax = 16 * 1024 * 1024;
 const headersMax = 100_000;
 const headerTableBytes = 4_096;
 /** The characters that a header value may contain. */
-const sendable = /^[\t\x20-\x7e\x80-\xff]*$/;
+const validHeaderValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 const streamIdMax = 2 ** 31 - 1;
 /** How long a socket may take to close before it is destroyed, ms. */
 const lingerMs = 1_000;
 
-export type Fields = Readonly<Partial<Record<string, string>>>;
+export type Http2HeaderFields = Readonly<Partial<Record<string, string>>>;
 
 /** Receives the answer to a request. */
-export interface ResponseHandler {
+export interface Http2ResponseHandler {
   /**
    * Called with the headers, and after the body with the trailers; once for both when there is no
    * body.
    */
-  onFields(fields: Fields): void;
+  onFields(fields: Http2HeaderFields): void;
   onData(chunk: Uint8Array): void;
   /**
    * Called at the end of the answer. `lost`: the connection broke, so a part of the answer may be
    * missing.
    */
-  onClose(code: ErrorCode, lost: boolean): void;
+  onClose(code: Http2ErrorCode, lost: boolean): void;
 }
 
-export interface ClientConnectionOptions {
+export interface Http2ClientOptions {
   /** Flow-control windows: bytes that the server may send in advance, per answer and in all. */
   readonly streamWindowBytes: number;
   readonly connectionWindowBytes: number;
@@ -63,7 +63,7 @@ export interface ClientConnectionOptions {
   /** Called when the server has answered in HTTP/2. */
   onReady(): void;
   /** Called when the server wants no further requests on this connection. */
-  onGoaway(code: ErrorCode, text: string): void;
+  onGoaway(code: Http2ErrorCode, text: string): void;
   /** Called when the connection is closed, with an error if it failed. */
   onClose(error: Error | undefined): void;
 }
@@ -75,21 +75,21 @@ interface HeaderBlock {
   bytes: number;
 }
 
-export class ClientConnection {
+export class Http2ClientConnection {
   readonly #socket: Duplex;
-  readonly #options: ClientConnectionOptions;
-  readonly #out = new Writer(1024);
+  readonly #options: Http2ClientOptions;
+  readonly #out = new ProtoWriter(1024);
   readonly #decoder = new HpackDecoder({ tableBytes: headerTableBytes, listBytesMax: headerBytesMax, countMax: headersMax });
-  readonly #streams = new Map<number, ClientStream>();
+  readonly #streams = new Map<number, Http2ClientStream>();
   /** Requests that wait because the server limits the number of open ones. */
-  #waiting: ClientStream[] = [];
+  #waiting: Http2ClientStream[] = [];
   #streamsMax = Infinity;
   #nextId = 1;
   #rest: Buffer | undefined;
   /** A header block that continues in the next frame. */
   #block: HeaderBlock | undefined;
-  #sendWindow = initialWindowBytes;
-  #streamSendWindow = initialWindowBytes;
+  #sendWindow = initialFlowWindowBytes;
+  #streamSendWindow = initialFlowWindowBytes;
   #unconfirmed = 0;
   #pings: (() => void)[] = [];
   #ready = false;
@@ -100,15 +100,15 @@ export class ClientConnection {
   /** Bytes received. */
   bytesRead = 0;
 
-  constructor(socket: Duplex, options: ClientConnectionOptions) {
+  constructor(socket: Duplex, options: Http2ClientOptions) {
     this.#socket = socket;
     this.#options = options;
-    this.#out.raw(preface);
-    writeSettings(this.#out, [
-      [Setting.enablePush, 0],
-      [Setting.initialWindowSize, options.streamWindowBytes],
+    this.#out.raw(http2Preface);
+    writeSettingsFrame(this.#out, [
+      [Http2Setting.enablePush, 0],
+      [Http2Setting.initialWindowSize, options.streamWindowBytes],
     ]);
-    writeWindowUpdate(this.#out, 0, options.connectionWindowBytes - initialWindowBytes);
+    writeWindowUpdate(this.#out, 0, options.connectionWindowBytes - initialFlowWindowBytes);
     this.#flushSoon();
     const { receive = (take) => socket.on('data', take) } = options;
     receive((bytes) => this.#read(bytes));
@@ -124,10 +124,10 @@ export class ClientConnection {
    * @param headers  pseudo-headers first; names in lower case
    * @throws when a header is invalid, or the connection accepts no more requests
    */
-  request(headers: Readonly<Record<string, string>>, handler: ResponseHandler): ClientStream {
+  request(headers: Readonly<Record<string, string>>, handler: Http2ResponseHandler): Http2ClientStream {
     if (this.#closing || this.destroyed || this.#nextId > streamIdMax) throw new Error('connection closed');
-    for (const [name, value] of Object.entries(headers)) if (!sendable.test(value)) throw new Error(`invalid character in header ${name}`);
-    const stream = new ClientStream(this, headers, handler, this.#options.streamWindowBytes);
+    for (const [name, value] of Object.entries(headers)) if (!validHeaderValue.test(value)) throw new Error(`invalid character in header ${name}`);
+    const stream = new Http2ClientStream(this, headers, handler, this.#options.streamWindowBytes);
     if (this.#streams.size < this.#streamsMax) this.#open(stream);
     else this.#waiting.push(stream);
     return stream;
@@ -136,7 +136,7 @@ export class ClientConnection {
   /** Calls `done` when the server answers the ping. */
   ping(done: () => void): void {
     this.#pings.push(done);
-    writePing(this.#out, new Uint8Array(8), false);
+    writePingFrame(this.#out, new Uint8Array(8), false);
     this.#flushSoon();
   }
 
@@ -158,21 +158,21 @@ export class ClientConnection {
     const streams = [...this.#streams.values(), ...this.#waiting];
     this.#streams.clear();
     this.#waiting = [];
-    for (const stream of streams) stream.closed(ErrorCode.cancel, true);
+    for (const stream of streams) stream.closed(Http2ErrorCode.cancel, true);
     this.#options.onClose(error);
   }
 
-  #open(stream: ClientStream): void {
+  #open(stream: Http2ClientStream): void {
     const id = this.#nextId;
     this.#nextId += 2;
     this.#streams.set(id, stream);
-    const block = new Writer();
-    for (const [name, value] of Object.entries(stream.headers)) writeLiteral(block, 0, name, value);
+    const block = new ProtoWriter();
+    for (const [name, value] of Object.entries(stream.headers)) writeHpackLiteral(block, 0, name, value);
     const bytes = block.finish();
-    for (let at = 0; at === 0 || at < bytes.length; at += frameBytesMax) {
-      const part = bytes.subarray(at, at + frameBytesMax);
-      const last = at + frameBytesMax >= bytes.length;
-      writeFrameHeader(this.#out, part.length, at === 0 ? FrameType.headers : FrameType.continuation, last ? Flag.endHeaders : 0, id);
+    for (let at = 0; at === 0 || at < bytes.length; at += http2FrameBytesMax) {
+      const part = bytes.subarray(at, at + http2FrameBytesMax);
+      const last = at + http2FrameBytesMax >= bytes.length;
+      writeFrameHeader(this.#out, part.length, at === 0 ? Http2FrameType.headers : Http2FrameType.continuation, last ? Http2Flag.endHeaders : 0, id);
       this.#out.raw(part);
     }
     this.#flushSoon();
@@ -185,12 +185,12 @@ export class ClientConnection {
   send(id: number, bytes: Uint8Array, room: number, end: boolean): number {
     let sent = 0;
     do {
-      const length = Math.min(bytes.length - sent, room - sent, this.#sendWindow, frameBytesMax);
+      const length = Math.min(bytes.length - sent, room - sent, this.#sendWindow, http2FrameBytesMax);
       if (length <= 0 && bytes.length > 0) break;
-      if (this.#out.pos > frameBytesMax) this.#flush();
+      if (this.#out.pos > http2FrameBytesMax) this.#flush();
       if (bytes.length > 0 && this.#socket.writableNeedDrain) break;
       const last = end && sent + length === bytes.length;
-      writeFrameHeader(this.#out, length, FrameType.data, last ? Flag.endStream : 0, id);
+      writeFrameHeader(this.#out, length, Http2FrameType.data, last ? Http2Flag.endStream : 0, id);
       this.#out.raw(bytes.subarray(sent, sent + length));
       this.#sendWindow -= length;
       sent += length;
@@ -204,30 +204,30 @@ export class ClientConnection {
     this.#flushSoon();
   }
 
-  reset(stream: ClientStream, code: ErrorCode): void {
+  reset(stream: Http2ClientStream, code: Http2ErrorCode): void {
     if (this.#streams.has(stream.id)) writeRstStream(this.#out, stream.id, code);
     this.#flushSoon();
     this.#forget(stream);
   }
 
-  #forget(stream: ClientStream): void {
+  #forget(stream: Http2ClientStream): void {
     if (!this.#streams.delete(stream.id)) this.#waiting = this.#waiting.filter((s) => s !== stream);
     this.#openWaiting();
     this.#closeIfIdle();
   }
 
   #openWaiting(): void {
-    while (this.#waiting.length > 0 && this.#streams.size < this.#streamsMax) this.#open(this.#waiting.shift() as ClientStream);
+    while (this.#waiting.length > 0 && this.#streams.size < this.#streamsMax) this.#open(this.#waiting.shift() as Http2ClientStream);
   }
 
-  #end(stream: ClientStream, code: ErrorCode): void {
+  #end(stream: Http2ClientStream, code: Http2ErrorCode): void {
     stream.closed(code, false);
     this.#forget(stream);
   }
 
   #closeIfIdle(): void {
     if (!this.#closing || this.destroyed || this.#streams.size + this.#waiting.length > 0) return;
-    writeGoaway(this.#out, 0, ErrorCode.noError, '');
+    writeGoaway(this.#out, 0, Http2ErrorCode.noError, '');
     this.destroy();
   }
 
@@ -257,14 +257,14 @@ export class ClientConnection {
     if (this.#rest !== undefined) b = Buffer.concat([this.#rest, chunk]);
     let at = 0;
     try {
-      while (!this.destroyed && b.length - at >= frameHeaderBytes) {
+      while (!this.destroyed && b.length - at >= http2FrameHeaderBytes) {
         const length = ((b[at] as number) << 16) | ((b[at + 1] as number) << 8) | (b[at + 2] as number);
-        if (length > frameBytesMax) throw new H2Error(ErrorCode.frameSizeError, 'frame too large');
-        if (!this.#ready && b[at + 3] !== FrameType.settings) throw new H2Error(ErrorCode.protocolError, 'no HTTP/2 server');
-        const end = at + frameHeaderBytes + length;
+        if (length > http2FrameBytesMax) throw new H2Error(Http2ErrorCode.frameSizeError, 'frame too large');
+        if (!this.#ready && b[at + 3] !== Http2FrameType.settings) throw new H2Error(Http2ErrorCode.protocolError, 'no HTTP/2 server');
+        const end = at + http2FrameHeaderBytes + length;
         if (b.length < end) break;
         const id = readUint32(b, at + 5) & 0x7fffffff;
-        this.#frame(b[at + 3] as number, b[at + 4] as number, id, b.subarray(at + frameHeaderBytes, end));
+        this.#frame(b[at + 3] as number, b[at + 4] as number, id, b.subarray(at + http2FrameHeaderBytes, end));
         at = end;
       }
       this.#rest = at === b.length ? undefined : b.subarray(at);
@@ -276,56 +276,56 @@ export class ClientConnection {
   }
 
   #frame(type: number, flags: number, id: number, payload: Buffer): void {
-    if (this.#block !== undefined && (type !== FrameType.continuation || id !== this.#block.id))
-      throw new H2Error(ErrorCode.protocolError, 'headers were broken off');
+    if (this.#block !== undefined && (type !== Http2FrameType.continuation || id !== this.#block.id))
+      throw new H2Error(Http2ErrorCode.protocolError, 'headers were broken off');
     switch (type) {
-      case FrameType.data:
+      case Http2FrameType.data:
         return this.#data(id, flags, payload);
-      case FrameType.headers: {
-        const at = (flags & Flag.priority) === 0 ? 0 : 5;
-        const part = unpadded(payload, flags).subarray(at);
-        this.#block = { id, endStream: (flags & Flag.endStream) !== 0, parts: [part], bytes: part.length };
-        if ((flags & Flag.endHeaders) !== 0) this.#headers();
+      case Http2FrameType.headers: {
+        const at = (flags & Http2Flag.priority) === 0 ? 0 : 5;
+        const part = stripPadding(payload, flags).subarray(at);
+        this.#block = { id, endStream: (flags & Http2Flag.endStream) !== 0, parts: [part], bytes: part.length };
+        if ((flags & Http2Flag.endHeaders) !== 0) this.#headers();
         return;
       }
-      case FrameType.continuation: {
+      case Http2FrameType.continuation: {
         const block = this.#block;
-        if (block === undefined) throw new H2Error(ErrorCode.protocolError, 'nothing to continue');
+        if (block === undefined) throw new H2Error(Http2ErrorCode.protocolError, 'nothing to continue');
         block.parts.push(payload);
         block.bytes += payload.length;
-        if (block.bytes > headerBytesMax) throw new H2Error(ErrorCode.enhanceYourCalm, 'headers too large');
-        if ((flags & Flag.endHeaders) !== 0) this.#headers();
+        if (block.bytes > headerBytesMax) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'headers too large');
+        if ((flags & Http2Flag.endHeaders) !== 0) this.#headers();
         return;
       }
-      case FrameType.rstStream: {
+      case Http2FrameType.rstStream: {
         const stream = this.#streams.get(id);
-        if (stream !== undefined) this.#end(stream, fourBytes(payload) as ErrorCode);
+        if (stream !== undefined) this.#end(stream, readUint32Payload(payload) as Http2ErrorCode);
         return;
       }
-      case FrameType.settings:
+      case Http2FrameType.settings:
         return this.#settings(flags, payload);
-      case FrameType.ping:
-        if (payload.length !== 8) throw new H2Error(ErrorCode.frameSizeError, 'bad PING');
-        if ((flags & Flag.ack) !== 0) this.#pings.shift()?.();
+      case Http2FrameType.ping:
+        if (payload.length !== 8) throw new H2Error(Http2ErrorCode.frameSizeError, 'bad PING');
+        if ((flags & Http2Flag.ack) !== 0) this.#pings.shift()?.();
         else {
-          writePing(this.#out, payload, true);
+          writePingFrame(this.#out, payload, true);
           this.#flushSoon();
         }
         return;
-      case FrameType.goaway:
+      case Http2FrameType.goaway:
         return this.#goaway(payload);
-      case FrameType.windowUpdate: {
-        const more = fourBytes(payload) & 0x7fffffff;
+      case Http2FrameType.windowUpdate: {
+        const more = readUint32Payload(payload) & 0x7fffffff;
         if (id !== 0) this.#streams.get(id)?.grow(more);
         else {
           this.#sendWindow += more;
-          if (this.#sendWindow > windowBytesMax) throw new H2Error(ErrorCode.flowControlError, 'window too large');
+          if (this.#sendWindow > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
           for (const stream of [...this.#streams.values()]) stream.pump();
         }
         return;
       }
-      case FrameType.pushPromise:
-        throw new H2Error(ErrorCode.protocolError, 'nothing may be pushed');
+      case Http2FrameType.pushPromise:
+        throw new H2Error(Http2ErrorCode.protocolError, 'nothing may be pushed');
     }
   }
 
@@ -339,49 +339,49 @@ export class ClientConnection {
     }
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
-    stream.received(unpadded(payload, flags), payload.length);
-    if ((flags & Flag.endStream) !== 0) this.#answered(stream);
+    stream.received(stripPadding(payload, flags), payload.length);
+    if ((flags & Http2Flag.endStream) !== 0) this.#onResponseComplete(stream);
   }
 
   #headers(): void {
     const { id, endStream, parts } = this.#block as HeaderBlock;
     this.#block = undefined;
     const bytes = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
-    const entries: HeaderEntry[] = [];
+    const entries: HpackEntry[] = [];
     // Decode the headers even for a stream that nobody reads, since they change the compression
     // table.
     this.#decoder.decode(bytes, 0, bytes.length, entries);
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
     if (this.#decoder.tooLarge) {
-      writeRstStream(this.#out, id, ErrorCode.enhanceYourCalm);
-      return this.#end(stream, ErrorCode.enhanceYourCalm);
+      writeRstStream(this.#out, id, Http2ErrorCode.enhanceYourCalm);
+      return this.#end(stream, Http2ErrorCode.enhanceYourCalm);
     }
     const fields: Partial<Record<string, string>> = {};
     for (const { name, value } of entries) fields[name] ??= value;
     // Ignore interim (1xx) answers.
     if (/^1\d\d$/.test(fields[':status'] ?? '')) return;
     stream.handler.onFields(fields);
-    if (endStream) this.#answered(stream);
+    if (endStream) this.#onResponseComplete(stream);
   }
 
   /** A complete answer ends the call, even if the request is not fully sent. */
-  #answered(stream: ClientStream): void {
+  #onResponseComplete(stream: Http2ClientStream): void {
     if (!this.#streams.has(stream.id)) return;
-    if (!stream.sentAll) writeRstStream(this.#out, stream.id, ErrorCode.cancel);
+    if (!stream.sentAll) writeRstStream(this.#out, stream.id, Http2ErrorCode.cancel);
     this.#flushSoon();
-    this.#end(stream, ErrorCode.noError);
+    this.#end(stream, Http2ErrorCode.noError);
   }
 
   #settings(flags: number, payload: Buffer): void {
-    if ((flags & Flag.ack) !== 0) return;
-    if (payload.length % 6 !== 0) throw new H2Error(ErrorCode.frameSizeError, 'bad SETTINGS');
+    if ((flags & Http2Flag.ack) !== 0) return;
+    if (payload.length % 6 !== 0) throw new H2Error(Http2ErrorCode.frameSizeError, 'bad SETTINGS');
     for (let at = 0; at < payload.length; at += 6) {
       const value = readUint32(payload, at + 2);
       const setting = payload.readUInt16BE(at);
-      if (setting === Setting.maxConcurrentStreams) this.#streamsMax = value;
-      else if (setting === Setting.initialWindowSize) {
-        if (value > windowBytesMax) throw new H2Error(ErrorCode.flowControlError, 'window too large');
+      if (setting === Http2Setting.maxConcurrentStreams) this.#streamsMax = value;
+      else if (setting === Http2Setting.initialWindowSize) {
+        if (value > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
         const more = value - this.#streamSendWindow;
         this.#streamSendWindow = value;
         for (const stream of [...this.#streams.values()]) stream.grow(more);
@@ -396,28 +396,28 @@ export class ClientConnection {
   }
 
   #goaway(payload: Buffer): void {
-    if (payload.length < 8) throw new H2Error(ErrorCode.frameSizeError, 'bad GOAWAY');
+    if (payload.length < 8) throw new H2Error(Http2ErrorCode.frameSizeError, 'bad GOAWAY');
     const last = readUint32(payload, 0) & 0x7fffffff;
-    const code = readUint32(payload, 4) as ErrorCode;
+    const code = readUint32(payload, 4) as Http2ErrorCode;
     this.#closing = true;
     this.#options.onGoaway(code, payload.latin1Slice(8));
-    if (code !== ErrorCode.noError) return this.destroy(new Error(`server closed the connection with error code ${code}`));
+    if (code !== Http2ErrorCode.noError) return this.destroy(new Error(`server closed the connection with error code ${code}`));
     const refused = [...this.#waiting, ...[...this.#streams.values()].filter((stream) => stream.id > last)];
     this.#waiting = [];
-    for (const stream of refused) this.#end(stream, ErrorCode.refusedStream);
+    for (const stream of refused) this.#end(stream, Http2ErrorCode.refusedStream);
     this.#closeIfIdle();
   }
 }
 
 /** A request and its answer. */
-export class ClientStream {
+export class Http2ClientStream {
   /** 0 until the server allows another stream. */
   id = 0;
   /** Whether the whole request was sent. */
   sentAll = false;
   readonly headers: Readonly<Record<string, string>>;
-  readonly handler: ResponseHandler;
-  readonly #connection: ClientConnection;
+  readonly handler: Http2ResponseHandler;
+  readonly #connection: Http2ClientConnection;
   readonly #windowBytes: number;
   #queue: Uint8Array[] = [];
   #ended = false;
@@ -427,9 +427,9 @@ export class ClientStream {
   #unconfirmed = 0;
 
   constructor(
-    connection: ClientConnection,
+    connection: Http2ClientConnection,
     headers: Readonly<Record<string, string>>,
-    handler: ResponseHandler,
+    handler: Http2ResponseHandler,
     /** The flow-control window for this answer. */
     windowBytes: number,
   ) {
@@ -452,7 +452,7 @@ export class ClientStream {
   }
 
   /** Aborts the request; its handler is not called again. */
-  reset(code: ErrorCode): void {
+  reset(code: Http2ErrorCode): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#queue = [];
@@ -514,7 +514,7 @@ export class ClientStream {
     this.#unconfirmed = 0;
   }
 
-  closed(code: ErrorCode, lost: boolean): void {
+  closed(code: Http2ErrorCode, lost: boolean): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#queue = [];
@@ -522,14 +522,14 @@ export class ClientStream {
   }
 }
 
-function unpadded(payload: Buffer, flags: number): Buffer {
-  if ((flags & Flag.padded) === 0) return payload;
+function stripPadding(payload: Buffer, flags: number): Buffer {
+  if ((flags & Http2Flag.padded) === 0) return payload;
   const padding = payload[0] ?? 0;
-  if (padding >= payload.length) throw new H2Error(ErrorCode.protocolError, 'padding too long');
+  if (padding >= payload.length) throw new H2Error(Http2ErrorCode.protocolError, 'padding too long');
   return payload.subarray(1, payload.length - padding);
 }
 
-function fourBytes(payload: Buffer): number {
-  if (payload.length !== 4) throw new H2Error(ErrorCode.frameSizeError, 'bad length');
+function readUint32Payload(payload: Buffer): number {
+  if (payload.length !== 4) throw new H2Error(Http2ErrorCode.frameSizeError, 'bad length');
   return readUint32(payload, 0);
 }

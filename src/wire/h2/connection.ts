@@ -7,53 +7,53 @@
  * the streams take turns. Every kind of useless work that a peer can cause is limited (limits.ts).
  */
 import type { Socket } from 'node:net';
-import type { Writer } from '../../api/proto-io.ts';
+import type { ProtoWriter } from '../../api/proto-io.ts';
 import type { Timer } from '../../base/clock.ts';
-import { IdTable } from '../../base/id-table.ts';
-import type { ConnectionLoad, PeerInfo } from '../call.ts';
+import { IntMap } from '../../base/id-table.ts';
+import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
 import type { HttpHandler } from '../http.ts';
 import { KeepalivePolicy } from '../keepalive.ts';
 import type { WireLimits } from '../limits.ts';
 import { type GrpcServer } from '../server-call.ts';
 import {
-  ErrorCode,
-  Flag,
-  frameBytesMax,
-  frameHeaderBytes,
-  FrameType,
+  Http2ErrorCode,
+  Http2Flag,
+  http2FrameBytesMax,
+  http2FrameHeaderBytes,
+  Http2FrameType,
   H2Error,
-  initialWindowBytes,
-  preface,
-  putFrameHeader,
+  initialFlowWindowBytes,
+  http2Preface,
+  writeFrameHeaderAt,
   readUint32,
-  Setting,
+  Http2Setting,
   TokenBucket,
-  windowBytesMax,
+  flowWindowBytesMax,
   writeFrameHeader,
   writeGoaway,
-  writePing,
+  writePingFrame,
   writeRstStream,
-  writeSettings,
+  writeSettingsFrame,
   writeSettingsAck,
   writeWindowUpdate,
 } from './frames.ts';
-import { headerTrace } from '../header-trace.ts';
-import { HeadCache } from './head-cache.ts';
-import { HpackDecoder, type HeaderEntry } from './hpack-decoder.ts';
+import { getHeaderTrace } from '../header-trace.ts';
+import { RequestHeadCache } from './head-cache.ts';
+import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
 import { HpackEncoder } from './hpack-encoder.ts';
-import { areTrailers, timeoutOf } from './request-head.ts';
-import { copyBytesMax, Http2Stream } from './stream.ts';
-import { RecentIds } from './recent-ids.ts';
-import { scratchWriter, type WriterPool } from './writer-pool.ts';
+import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';
+import { inlineCopyBytesMax, Http2Stream } from './stream.ts';
+import { RecentStreamIds } from './recent-ids.ts';
+import { scratchWriter, type OutputBufferPool } from './writer-pool.ts';
 
 /** The binding that a connection belongs to, as the connection uses it. */
-export interface ConnectionHost {
+export interface Http2ConnectionHost {
   readonly grpc: GrpcServer;
   readonly http: HttpHandler;
-  readonly writers: WriterPool;
+  readonly writers: OutputBufferPool;
   /** Schedules `flush` for the end of this turn. */
-  flushSoon(connection: Connection): void;
-  closed(connection: Connection): void;
+  flushSoon(connection: Http2ServerConnection): void;
+  closed(connection: Http2ServerConnection): void;
 }
 
 /**
@@ -95,12 +95,12 @@ const deadlineEarlyMs = 50;
  * Cancelling a call after its deadline is not counted as abuse, except with deadlines shorter than
  * this, in ms: such calls could come as fast as the connection allows.
  */
-const timelyMsMin = 100;
+const legitimateDeadlineMsMin = 100;
 /**
  * A call without a deadline that is cancelled after at least this long, in ms, is not counted as
  * abuse.
  */
-const waitedMs = 1_000;
+const legitimateCancelMsMin = 1_000;
 /** A header list over the limit counts as this many resets. */
 const oversizedHeadersCost = 20;
 /**
@@ -113,20 +113,20 @@ const readStopFactor = 4;
  * After our first GOAWAY we send a ping. If the client does not answer it within this time, in ms,
  * we send the final GOAWAY anyway.
  */
-const drainAnswerMs = 1_000;
+const drainPingTimeoutMs = 1_000;
 
 const drainPing = Buffer.from('drain\0\0\0', 'latin1');
 const keepalivePing = Buffer.from('alive\0\0\0', 'latin1');
 
-export class Connection implements ConnectionLoad {
-  readonly host: ConnectionHost;
-  readonly peer: PeerInfo;
+export class Http2ServerConnection implements ConnectionLoad {
+  readonly host: Http2ConnectionHost;
+  readonly peer: CallPeerInfo;
   readonly secure: boolean;
   readonly limits: WireLimits;
   /** The monotonic time of this turn, ms. */
   nowMs: number;
   readonly #socket: Socket;
-  readonly #streams = new IdTable<Http2Stream>();
+  readonly #streams = new IntMap<Http2Stream>();
   readonly #acceptedMs: number;
 
   // Input.
@@ -141,8 +141,8 @@ export class Connection implements ConnectionLoad {
   #uncredited = 0;
   #reading = false;
   #readStopped = false;
-  readonly #recentResets = new RecentIds();
-  readonly #peerResets = new RecentIds();
+  readonly #recentResets = new RecentStreamIds();
+  readonly #peerResets = new RecentStreamIds();
   // A header block that arrives in several frames.
   #blockStream = 0;
   #blockFlags = 0;
@@ -150,10 +150,10 @@ export class Connection implements ConnectionLoad {
   #blockBytes = 0;
   #blockSinceMs = Infinity;
   #blockSelfDependent = false;
-  readonly #heads: HeadCache;
+  readonly #heads: RequestHeadCache;
 
   // Output.
-  #writer: Writer | undefined = undefined;
+  #writer: ProtoWriter | undefined = undefined;
   #sealed = 0;
   /** The last DATA frame in the buffer: its stream, and where it begins and ends. */
   #dataStream = 0;
@@ -163,8 +163,8 @@ export class Connection implements ConnectionLoad {
   #chunkBytes = 0;
   #dirty = false;
   readonly #encoder = new HpackEncoder();
-  #sendWindow = initialWindowBytes;
-  #peerInitialWindow = initialWindowBytes;
+  #sendWindow = initialFlowWindowBytes;
+  #peerInitialWindow = initialFlowWindowBytes;
   /** Streams that have data to send, oldest first, starting at `#sendAt`. */
   #sendList: Http2Stream[] = [];
   #sendAt = 0;
@@ -198,15 +198,15 @@ export class Connection implements ConnectionLoad {
   #resting = false;
   /** Bytes received after a fatal error. */
   #lateBytes = 0;
-  #gone = false;
+  #isClosed = false;
 
-  constructor(host: ConnectionHost, socket: Socket, peer: PeerInfo, secure: boolean) {
+  constructor(host: Http2ConnectionHost, socket: Socket, peer: CallPeerInfo, secure: boolean) {
     this.host = host;
     this.peer = peer;
     this.secure = secure;
     const { limits, clock } = host.grpc;
     this.limits = limits;
-    this.#heads = new HeadCache(host.grpc);
+    this.#heads = new RequestHeadCache(host.grpc);
     this.#socket = socket;
     this.nowMs = clock.mono();
     this.#acceptedMs = this.nowMs;
@@ -215,9 +215,9 @@ export class Connection implements ConnectionLoad {
       tableBytes: limits.hpackTableBytes,
       listBytesMax: limits.headerListBytesMax,
       countMax: limits.headerCountMax,
-      trace: headerTrace(),
+      trace: getHeaderTrace(),
     });
-    this.#recvWindow = Math.max(initialWindowBytes, limits.connectionWindowBytes);
+    this.#recvWindow = Math.max(initialFlowWindowBytes, limits.connectionWindowBytes);
     this.#keepalive = new KeepalivePolicy(limits, this.nowMs);
     this.#control = new TokenBucket(limits.controlFramesBurst, limits.controlFramesPerSecond, this.nowMs);
     this.#resets = new TokenBucket(limits.resetsBurst, limits.resetsPerSecond, this.nowMs);
@@ -230,19 +230,19 @@ export class Connection implements ConnectionLoad {
   start(head: Uint8Array | undefined): void {
     const { limits } = this;
     const w = this.out();
-    writeSettings(w, [
-      [Setting.headerTableSize, limits.hpackTableBytes],
-      [Setting.maxConcurrentStreams, limits.concurrentStreamsMax],
-      [Setting.initialWindowSize, limits.streamWindowBytes],
-      [Setting.maxHeaderListSize, limits.headerListBytesMax],
+    writeSettingsFrame(w, [
+      [Http2Setting.headerTableSize, limits.hpackTableBytes],
+      [Http2Setting.maxConcurrentStreams, limits.concurrentStreamsMax],
+      [Http2Setting.initialWindowSize, limits.streamWindowBytes],
+      [Http2Setting.maxHeaderListSize, limits.headerListBytesMax],
     ]);
-    if (this.#recvWindow > initialWindowBytes) writeWindowUpdate(w, 0, this.#recvWindow - initialWindowBytes);
+    if (this.#recvWindow > initialFlowWindowBytes) writeWindowUpdate(w, 0, this.#recvWindow - initialFlowWindowBytes);
     const socket = this.#socket;
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('drain', () => this.#onDrain());
-    socket.on('end', () => this.#lost());
-    socket.on('close', () => this.#lost());
-    socket.on('error', () => this.#lost());
+    socket.on('end', () => this.#onSocketLost());
+    socket.on('close', () => this.#onSocketLost());
+    socket.on('error', () => this.#onSocketLost());
     if (head !== undefined) this.#onData(head as Buffer);
     socket.resume();
   }
@@ -273,9 +273,9 @@ export class Connection implements ConnectionLoad {
     if (this.#draining || this.#closing) return;
     this.#draining = true;
     const w = this.out();
-    writeGoaway(w, windowBytesMax, ErrorCode.noError, 'graceful_stop');
-    writePing(w, drainPing, false);
-    this.#drainTimer = this.host.grpc.clock.after(drainAnswerMs, () => this.#finishDrain());
+    writeGoaway(w, flowWindowBytesMax, Http2ErrorCode.noError, 'graceful_stop');
+    writePingFrame(w, drainPing, false);
+    this.#drainTimer = this.host.grpc.clock.after(drainPingTimeoutMs, () => this.#finishDrain());
   }
 
   /**
@@ -283,7 +283,7 @@ export class Connection implements ConnectionLoad {
    * client has not received the final GOAWAY.
    */
   get busy(): boolean {
-    if (this.#gone) return false;
+    if (this.#isClosed) return false;
     if (this.#socket.writableLength > 0) return true;
     if (this.#closing) return false;
     if (this.#goawayLast === Infinity) return true;
@@ -294,7 +294,7 @@ export class Connection implements ConnectionLoad {
   /** Closes the connection at once: cancels its calls and sends nothing more. */
   destroy(): void {
     this.#socket.destroy();
-    this.#lost();
+    this.#onSocketLost();
   }
 
   /** Checks all timeouts; called about once a second. */
@@ -311,7 +311,7 @@ export class Connection implements ConnectionLoad {
       return;
     }
     if (nowMs - this.#blockSinceMs > limits.headersMs) {
-      this.#fatal(ErrorCode.enhanceYourCalm, 'headers took too long');
+      this.#fatal(Http2ErrorCode.enhanceYourCalm, 'headers took too long');
       return;
     }
     // They may have waited for the output of other connections.
@@ -319,7 +319,7 @@ export class Connection implements ConnectionLoad {
     for (const stream of this.#streams.values()) this.#sweepStream(stream, nowMs);
     switch (this.#keepalive.tick(nowMs)) {
       case 'ping':
-        writePing(this.out(), keepalivePing, false);
+        writePingFrame(this.out(), keepalivePing, false);
         break;
       case 'dead':
         this.destroy();
@@ -342,22 +342,22 @@ export class Connection implements ConnectionLoad {
     if (!stream.remoteClosed && nowMs - stream.startedMs > limits.bodyMs) {
       const method = stream.head.call?.entry?.method;
       if (method === undefined ? stream.head.contentLength !== 0 && stream.localClosed : !method.requestStream) {
-        this.resetStream(stream, stream.localClosed ? ErrorCode.noError : ErrorCode.cancel);
+        this.resetStream(stream, stream.localClosed ? Http2ErrorCode.noError : Http2ErrorCode.cancel);
         return;
       }
     }
     if (stream.queuedBytes >= limits.streamHighWaterBytes && nowMs - stream.progressMs > limits.stalledMs) {
-      this.resetStream(stream, ErrorCode.enhanceYourCalm);
+      this.resetStream(stream, Http2ErrorCode.enhanceYourCalm);
     }
   }
 
   get #closing(): boolean {
-    return this.#closingMs !== Infinity || this.#gone;
+    return this.#closingMs !== Infinity || this.#isClosed;
   }
 
-  #lost(): void {
-    if (this.#gone) return;
-    this.#gone = true;
+  #onSocketLost(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#pingTimer?.cancel();
     this.#drainTimer?.cancel();
     if (!this.#socket.destroyed) this.#socket.destroy();
@@ -383,14 +383,14 @@ export class Connection implements ConnectionLoad {
    * Ends the connection because of a peer's error: sends GOAWAY with the code, and handles no more
    * frames.
    */
-  #fatal(code: ErrorCode, reason: string): void {
+  #fatal(code: Http2ErrorCode, reason: string): void {
     if (this.#closing) return;
     this.#abortStreams();
     writeGoaway(this.out(), this.#lastStreamId, code, reason);
     this.#closingMs = this.nowMs;
     this.#failed = true;
     this.flush();
-    if (!this.#gone) this.#socket.end();
+    if (!this.#isClosed) this.#socket.end();
   }
 
   // ---- input
@@ -409,7 +409,7 @@ export class Connection implements ConnectionLoad {
     } catch (error) {
       if (error instanceof H2Error) this.#fatal(error.code, error.message);
       else {
-        this.#fatal(ErrorCode.internalError, '');
+        this.#fatal(Http2ErrorCode.internalError, '');
         this.host.grpc.handlerError(error);
       }
     } finally {
@@ -420,7 +420,7 @@ export class Connection implements ConnectionLoad {
     if (endedMs - this.nowMs > chunkMsMax && !this.#resting) {
       this.#resting = true;
       this.#socket.pause();
-      this.host.grpc.clock.defer(this.#readOn);
+      this.host.grpc.clock.defer(this.#resumeReading);
     }
     if (this.#dirty) this.flush();
     if (!this.#readStopped && this.#socket.writableLength > this.limits.socketHighWaterBytes * readStopFactor) {
@@ -432,31 +432,31 @@ export class Connection implements ConnectionLoad {
   #parse(chunk: Buffer): void {
     let p = 0;
     const n = chunk.length;
-    while (this.#prefaceSeen < preface.length) {
+    while (this.#prefaceSeen < http2Preface.length) {
       if (p === n) return;
-      if (chunk[p++] !== preface[this.#prefaceSeen++]) throw new H2Error(ErrorCode.protocolError, 'bad connection preface');
+      if (chunk[p++] !== http2Preface[this.#prefaceSeen++]) throw new H2Error(Http2ErrorCode.protocolError, 'bad connection preface');
     }
     while (this.#partial !== undefined) {
       if (p === n) return;
       p = this.#fill(this.#partial, chunk, p);
       if (this.#closing) return;
     }
-    while (n - p >= frameHeaderBytes) {
-      const end = p + frameHeaderBytes + this.#frameLength(chunk, p);
+    while (n - p >= http2FrameHeaderBytes) {
+      const end = p + http2FrameHeaderBytes + this.#frameLength(chunk, p);
       if (end > n) break;
-      this.#frame(chunk, p, p + frameHeaderBytes, end);
+      this.#frame(chunk, p, p + http2FrameHeaderBytes, end);
       p = end;
       if (this.#closing) return;
     }
     if (p === n) return;
-    const size = n - p >= frameHeaderBytes ? frameHeaderBytes + this.#frameLength(chunk, p) : frameHeaderBytes;
+    const size = n - p >= http2FrameHeaderBytes ? http2FrameHeaderBytes + this.#frameLength(chunk, p) : http2FrameHeaderBytes;
     this.#partial = Buffer.allocUnsafeSlow(size);
     this.#partialFill = chunk.copy(this.#partial, 0, p, n);
   }
 
   #frameLength(b: Buffer, at: number): number {
     const length = ((b[at] as number) << 16) | ((b[at + 1] as number) << 8) | (b[at + 2] as number);
-    if (length > frameBytesMax) throw new H2Error(ErrorCode.frameSizeError, 'frame too large');
+    if (length > http2FrameBytesMax) throw new H2Error(Http2ErrorCode.frameSizeError, 'frame too large');
     return length;
   }
 
@@ -466,7 +466,7 @@ export class Connection implements ConnectionLoad {
     chunk.copy(partial, this.#partialFill, p, p + took);
     this.#partialFill += took;
     if (this.#partialFill < partial.length) return p + took;
-    const size = frameHeaderBytes + this.#frameLength(partial, 0);
+    const size = http2FrameHeaderBytes + this.#frameLength(partial, 0);
     if (partial.length < size) {
       // So far there was only room for the frame's header.
       const whole = Buffer.allocUnsafeSlow(size);
@@ -475,7 +475,7 @@ export class Connection implements ConnectionLoad {
       if (this.#partialFill < size) return p + took;
     }
     this.#partial = undefined;
-    this.#frame(partial, 0, frameHeaderBytes, size);
+    this.#frame(partial, 0, http2FrameHeaderBytes, size);
     return p + took;
   }
 
@@ -483,96 +483,96 @@ export class Connection implements ConnectionLoad {
     const type = b[at + 3] as number;
     const flags = b[at + 4] as number;
     const id = readUint32(b, at + 5) & 0x7fffffff;
-    if (this.#blockStream !== 0 && (type !== FrameType.continuation || id !== this.#blockStream)) {
-      throw new H2Error(ErrorCode.protocolError, 'a header block was broken off');
+    if (this.#blockStream !== 0 && (type !== Http2FrameType.continuation || id !== this.#blockStream)) {
+      throw new H2Error(Http2ErrorCode.protocolError, 'a header block was broken off');
     }
-    if (!this.#settingsSeen && type !== FrameType.settings) throw new H2Error(ErrorCode.protocolError, 'the first frame must be SETTINGS');
+    if (!this.#settingsSeen && type !== Http2FrameType.settings) throw new H2Error(Http2ErrorCode.protocolError, 'the first frame must be SETTINGS');
     switch (type) {
-      case FrameType.data:
+      case Http2FrameType.data:
         this.#onDataFrame(b, flags, id, start, end);
         return;
-      case FrameType.headers:
+      case Http2FrameType.headers:
         this.#onHeaders(b, flags, id, start, end);
         return;
-      case FrameType.priority:
+      case Http2FrameType.priority:
         this.#onPriority(b, id, start, end);
         return;
-      case FrameType.rstStream:
+      case Http2FrameType.rstStream:
         this.#onRstStream(id, end - start);
         return;
-      case FrameType.settings:
+      case Http2FrameType.settings:
         this.#onSettings(b, flags, id, start, end);
         return;
-      case FrameType.pushPromise:
-        throw new H2Error(ErrorCode.protocolError, 'clients do not push');
-      case FrameType.ping:
+      case Http2FrameType.pushPromise:
+        throw new H2Error(Http2ErrorCode.protocolError, 'clients do not push');
+      case Http2FrameType.ping:
         this.#onPing(b, flags, id, start, end);
         return;
-      case FrameType.goaway:
-        if (id !== 0) throw new H2Error(ErrorCode.protocolError, 'GOAWAY on a stream');
-        if (end - start < 8) throw new H2Error(ErrorCode.frameSizeError, 'GOAWAY too short');
-        this.#count();
+      case Http2FrameType.goaway:
+        if (id !== 0) throw new H2Error(Http2ErrorCode.protocolError, 'GOAWAY on a stream');
+        if (end - start < 8) throw new H2Error(Http2ErrorCode.frameSizeError, 'GOAWAY too short');
+        this.#countUselessFrame();
         return;
-      case FrameType.windowUpdate:
+      case Http2FrameType.windowUpdate:
         this.#onWindowUpdate(b, id, start, end);
         return;
-      case FrameType.continuation:
+      case Http2FrameType.continuation:
         this.#onContinuation(b, flags, id, start, end);
         return;
       default:
-        this.#count();
+        this.#countUselessFrame();
     }
   }
 
   /** Counts a useless frame towards its limit. */
-  #count(): void {
-    if (!this.#control.take(this.nowMs)) throw new H2Error(ErrorCode.enhanceYourCalm, 'too many control frames');
+  #countUselessFrame(): void {
+    if (!this.#control.take(this.nowMs)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many control frames');
   }
 
   #onDataFrame(b: Buffer, flags: number, id: number, start: number, end: number): void {
-    if (id === 0) throw new H2Error(ErrorCode.protocolError, 'DATA without a stream');
+    if (id === 0) throw new H2Error(Http2ErrorCode.protocolError, 'DATA without a stream');
     const flowBytes = end - start;
     this.#recvWindow -= flowBytes;
-    if (this.#recvWindow < 0) throw new H2Error(ErrorCode.flowControlError, 'connection window exceeded');
+    if (this.#recvWindow < 0) throw new H2Error(Http2ErrorCode.flowControlError, 'connection window exceeded');
     this.#uncredited += flowBytes;
     if (this.#uncredited * 2 >= this.limits.connectionWindowBytes) {
       this.windowUpdate(0, this.#uncredited);
       this.#recvWindow += this.#uncredited;
       this.#uncredited = 0;
     }
-    const endStream = (flags & Flag.endStream) !== 0;
-    if (flowBytes === 0 && !endStream) this.#count();
+    const endStream = (flags & Http2Flag.endStream) !== 0;
+    if (flowBytes === 0 && !endStream) this.#countUselessFrame();
     const stream = this.#streams.get(id);
     if (stream === undefined) {
       this.#unknownStream(id, 'DATA');
       return;
     }
     if (stream.remoteClosed) {
-      this.#streamError(stream, ErrorCode.streamClosed);
+      this.#streamError(stream, Http2ErrorCode.streamClosed);
       return;
     }
     stream.recvWindow -= flowBytes;
     if (stream.recvWindow < 0) {
-      this.#streamError(stream, ErrorCode.flowControlError);
+      this.#streamError(stream, Http2ErrorCode.flowControlError);
       return;
     }
-    if ((flags & Flag.padded) !== 0) {
-      if (flowBytes < 1) throw new H2Error(ErrorCode.frameSizeError, 'no padding length');
+    if ((flags & Http2Flag.padded) !== 0) {
+      if (flowBytes < 1) throw new H2Error(Http2ErrorCode.frameSizeError, 'no padding length');
       const padding = b[start] as number;
       start++;
-      if (padding > end - start) throw new H2Error(ErrorCode.protocolError, 'padding longer than its frame');
+      if (padding > end - start) throw new H2Error(Http2ErrorCode.protocolError, 'padding longer than its frame');
       end -= padding;
-      if (start === end && !endStream) this.#count();
+      if (start === end && !endStream) this.#countUselessFrame();
     }
     const before = stream.heldBytes;
     if (!stream.data(b.subarray(start, end), flowBytes, endStream)) {
-      this.#streamError(stream, ErrorCode.protocolError);
+      this.#streamError(stream, Http2ErrorCode.protocolError);
       return;
     }
     const held = stream.heldBytes - before;
     if (held <= 0) return;
-    if (!endStream && end - start < fragmentBytesMin) this.#count();
-    if (this.#heldBytes() > this.limits.heldBytesMax) this.#streamError(stream, ErrorCode.enhanceYourCalm);
+    if (!endStream && end - start < fragmentBytesMin) this.#countUselessFrame();
+    if (this.#heldBytes() > this.limits.heldBytesMax) this.#streamError(stream, Http2ErrorCode.enhanceYourCalm);
   }
 
   /**
@@ -587,34 +587,34 @@ export class Connection implements ConnectionLoad {
 
   /** Handles a frame on a stream that is not open. */
   #unknownStream(id: number, what: string): void {
-    if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(ErrorCode.protocolError, `${what} on an idle stream`);
+    if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, `${what} on an idle stream`);
     // We have reset the stream, and the peer may not know it yet. Tolerate such frames for a while.
     if (this.#recentResets.has(id)) return;
     if (this.#peerResets.delete(id)) {
       // Reset only the stream: netty sends a cancellation before DATA that it has already queued.
-      this.#resetId(id, ErrorCode.streamClosed);
+      this.#resetId(id, Http2ErrorCode.streamClosed);
       return;
     }
-    throw new H2Error(ErrorCode.streamClosed, `${what} on a closed stream`);
+    throw new H2Error(Http2ErrorCode.streamClosed, `${what} on a closed stream`);
   }
 
   #onHeaders(b: Buffer, flags: number, id: number, start: number, end: number): void {
-    if (id === 0 || (id & 1) === 0) throw new H2Error(ErrorCode.protocolError, 'HEADERS on a bad stream');
+    if (id === 0 || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, 'HEADERS on a bad stream');
     let padding = 0;
-    if ((flags & Flag.padded) !== 0) {
-      if (start >= end) throw new H2Error(ErrorCode.frameSizeError, 'no padding length');
+    if ((flags & Http2Flag.padded) !== 0) {
+      if (start >= end) throw new H2Error(Http2ErrorCode.frameSizeError, 'no padding length');
       padding = b[start++] as number;
     }
     let selfDependent = false;
-    if ((flags & Flag.priority) !== 0) {
-      if (end - start < 5) throw new H2Error(ErrorCode.frameSizeError, 'no priority fields');
+    if ((flags & Http2Flag.priority) !== 0) {
+      if (end - start < 5) throw new H2Error(Http2ErrorCode.frameSizeError, 'no priority fields');
       selfDependent = (readUint32(b, start) & 0x7fffffff) === id;
       start += 5;
     }
-    if (padding > end - start) throw new H2Error(ErrorCode.protocolError, 'padding longer than its frame');
+    if (padding > end - start) throw new H2Error(Http2ErrorCode.protocolError, 'padding longer than its frame');
     end -= padding;
-    if ((flags & Flag.endHeaders) !== 0) {
-      this.#headerBlock(id, (flags & Flag.endStream) !== 0, selfDependent, b, start, end);
+    if ((flags & Http2Flag.endHeaders) !== 0) {
+      this.#headerBlock(id, (flags & Http2Flag.endStream) !== 0, selfDependent, b, start, end);
       return;
     }
     this.#blockStream = id;
@@ -626,18 +626,18 @@ export class Connection implements ConnectionLoad {
   }
 
   #onContinuation(b: Buffer, flags: number, id: number, start: number, end: number): void {
-    if (this.#blockStream === 0) throw new H2Error(ErrorCode.protocolError, 'CONTINUATION without HEADERS');
+    if (this.#blockStream === 0) throw new H2Error(Http2ErrorCode.protocolError, 'CONTINUATION without HEADERS');
     this.#blockParts.push(b.subarray(start, end));
     this.#blockBytes += end - start;
     if (this.#blockParts.length > this.limits.continuationsMax || this.#blockBytes > this.limits.headerListBytesMax * 2) {
-      throw new H2Error(ErrorCode.enhanceYourCalm, 'header block too large');
+      throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'header block too large');
     }
-    if ((flags & Flag.endHeaders) === 0) return;
+    if ((flags & Http2Flag.endHeaders) === 0) return;
     const block = Buffer.concat(this.#blockParts);
     this.#blockParts = [];
     this.#blockStream = 0;
     this.#blockSinceMs = Infinity;
-    this.#headerBlock(id, (this.#blockFlags & Flag.endStream) !== 0, this.#blockSelfDependent, block, 0, block.length);
+    this.#headerBlock(id, (this.#blockFlags & Http2Flag.endStream) !== 0, this.#blockSelfDependent, block, 0, block.length);
   }
 
   #headerBlock(id: number, endStream: boolean, selfDependent: boolean, b: Buffer, start: number, end: number): void {
@@ -647,14 +647,14 @@ export class Connection implements ConnectionLoad {
       return;
     }
     // Always decode the headers, to keep the compression table in step.
-    const entries: HeaderEntry[] = [];
+    const entries: HpackEntry[] = [];
     this.#decoder.decode(b, start, end, entries);
     if (stream === undefined) {
-      this.#count();
+      this.#countUselessFrame();
       this.#unknownStream(id, 'HEADERS');
-    } else if (stream.remoteClosed) this.#streamError(stream, ErrorCode.streamClosed);
-    else if (!endStream || selfDependent || !areTrailers(entries) || stream.lengthMissing())
-      this.#streamError(stream, ErrorCode.protocolError);
+    } else if (stream.remoteClosed) this.#streamError(stream, Http2ErrorCode.streamClosed);
+    else if (!endStream || selfDependent || !areValidTrailers(entries) || stream.lengthMissing())
+      this.#streamError(stream, Http2ErrorCode.protocolError);
     else {
       stream.remoteClosed = true;
       stream.ended();
@@ -663,10 +663,10 @@ export class Connection implements ConnectionLoad {
 
   #request(id: number, endStream: boolean, selfDependent: boolean, b: Buffer, start: number, end: number): void {
     this.#lastStreamId = id;
-    let head = this.#heads.ofBlock(b, start, end, this.#decoder.version);
+    let head = this.#heads.lookupBlock(b, start, end, this.#decoder.version);
     let timeoutMs = head?.timeoutMs ?? Infinity;
     if (head === undefined) {
-      const entries: HeaderEntry[] = [];
+      const entries: HpackEntry[] = [];
       const { version } = this.#decoder;
       this.#decoder.decode(b, start, end, entries);
       if (this.#decoder.tooLarge) {
@@ -674,16 +674,16 @@ export class Connection implements ConnectionLoad {
         // is disconnected soon.
         this.#chargeReset(oversizedHeadersCost);
         this.headers(id, 431, [], true);
-        this.#resetId(id, ErrorCode.noError);
+        this.#resetId(id, Http2ErrorCode.noError);
         return;
       }
       head = this.#heads.of(entries);
       if (head === undefined) {
         this.#chargeReset();
-        this.#resetId(id, ErrorCode.protocolError);
+        this.#resetId(id, Http2ErrorCode.protocolError);
         return;
       }
-      timeoutMs = timeoutOf(entries);
+      timeoutMs = readGrpcTimeoutMs(entries);
       if (Number.isNaN(timeoutMs)) {
         // `head` also checks the request and chooses the error text.
         const call = this.host.grpc.head(head.method, head.path, head.authority, entries);
@@ -693,19 +693,19 @@ export class Connection implements ConnectionLoad {
     }
     if (selfDependent || (endStream && head.contentLength > 0)) {
       this.#chargeReset();
-      this.#resetId(id, ErrorCode.protocolError);
+      this.#resetId(id, Http2ErrorCode.protocolError);
       return;
     }
     const { grpc } = this.host;
     if (id > this.#goawayLast || !grpc.admits(this.#streams.size)) {
       this.#chargeReset();
-      this.#resetId(id, ErrorCode.refusedStream);
+      this.#resetId(id, Http2ErrorCode.refusedStream);
       return;
     }
     // Short calls (puts, watches, lease renewals) do not wait for clients that read large ranges.
     const defer = this.congested && head.call?.entry?.waits !== false;
     if (defer && this.#deferred.size >= this.limits.deferredCallsMax) {
-      this.#resetId(id, ErrorCode.refusedStream);
+      this.#resetId(id, Http2ErrorCode.refusedStream);
       return;
     }
     const stream = new Http2Stream(id, this, head, timeoutMs, this.#peerInitialWindow, this.limits.streamWindowBytes, this.nowMs);
@@ -718,29 +718,29 @@ export class Connection implements ConnectionLoad {
   }
 
   #onPriority(b: Buffer, id: number, start: number, end: number): void {
-    if (id === 0) throw new H2Error(ErrorCode.protocolError, 'PRIORITY without a stream');
-    this.#count();
+    if (id === 0) throw new H2Error(Http2ErrorCode.protocolError, 'PRIORITY without a stream');
+    this.#countUselessFrame();
     const stream = this.#streams.get(id);
     const code =
       end - start !== 5
-        ? ErrorCode.frameSizeError
+        ? Http2ErrorCode.frameSizeError
         : (readUint32(b, start) & 0x7fffffff) === id
-          ? ErrorCode.protocolError
-          : ErrorCode.noError;
-    if (code === ErrorCode.noError) return;
+          ? Http2ErrorCode.protocolError
+          : Http2ErrorCode.noError;
+    if (code === Http2ErrorCode.noError) return;
     if (stream === undefined) throw new H2Error(code, 'bad PRIORITY');
     this.#streamError(stream, code);
   }
 
   #onRstStream(id: number, length: number): void {
-    if (id === 0) throw new H2Error(ErrorCode.protocolError, 'RST_STREAM without a stream');
-    if (length !== 4) throw new H2Error(ErrorCode.frameSizeError, 'RST_STREAM of a bad length');
-    if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(ErrorCode.protocolError, 'RST_STREAM on an idle stream');
+    if (id === 0) throw new H2Error(Http2ErrorCode.protocolError, 'RST_STREAM without a stream');
+    if (length !== 4) throw new H2Error(Http2ErrorCode.frameSizeError, 'RST_STREAM of a bad length');
+    if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, 'RST_STREAM on an idle stream');
     const stream = this.#streams.get(id);
     if (stream === undefined) {
       // Netty answers every DATA frame that still arrives on a stream it has cancelled, so allow
       // some of these.
-      if (!this.#windowUpdates.take(this.nowMs)) throw new H2Error(ErrorCode.enhanceYourCalm, 'too many RST_STREAM frames');
+      if (!this.#windowUpdates.take(this.nowMs)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many RST_STREAM frames');
       return;
     }
     this.#peerResets.add(id);
@@ -748,22 +748,22 @@ export class Connection implements ConnectionLoad {
     // watches, which have no other end. Calls that waited are not counted, either: their deadline
     // passed, or their program ended, perhaps one of many behind a proxy.
     const ranMs = this.nowMs - stream.startedMs;
-    const timely = ranMs >= waitedMs || (ranMs >= timelyMsMin && ranMs >= stream.timeoutMs - deadlineEarlyMs);
+    const timely = ranMs >= legitimateCancelMsMin || (ranMs >= legitimateDeadlineMsMin && ranMs >= stream.timeoutMs - deadlineEarlyMs);
     if (!stream.localClosed && !timely && !(stream.headersSent && stream.lasting)) this.#chargeReset();
     this.#forget(stream);
     stream.abort();
   }
 
   #onSettings(b: Buffer, flags: number, id: number, start: number, end: number): void {
-    if (id !== 0) throw new H2Error(ErrorCode.protocolError, 'SETTINGS on a stream');
-    if ((flags & Flag.ack) !== 0) {
-      if (end !== start) throw new H2Error(ErrorCode.frameSizeError, 'SETTINGS acknowledgement with a payload');
-      if (!this.#settingsSeen) throw new H2Error(ErrorCode.protocolError, 'the first frame must be SETTINGS');
-      this.#count();
+    if (id !== 0) throw new H2Error(Http2ErrorCode.protocolError, 'SETTINGS on a stream');
+    if ((flags & Http2Flag.ack) !== 0) {
+      if (end !== start) throw new H2Error(Http2ErrorCode.frameSizeError, 'SETTINGS acknowledgement with a payload');
+      if (!this.#settingsSeen) throw new H2Error(Http2ErrorCode.protocolError, 'the first frame must be SETTINGS');
+      this.#countUselessFrame();
       return;
     }
-    if ((end - start) % 6 !== 0) throw new H2Error(ErrorCode.frameSizeError, 'SETTINGS of a bad length');
-    this.#count();
+    if ((end - start) % 6 !== 0) throw new H2Error(Http2ErrorCode.frameSizeError, 'SETTINGS of a bad length');
+    this.#countUselessFrame();
     this.#settingsSeen = true;
     for (let p = start; p < end; p += 6) this.#setting(((b[p] as number) << 8) | (b[p + 1] as number), readUint32(b, p + 2));
     writeSettingsAck(this.out());
@@ -771,23 +771,23 @@ export class Connection implements ConnectionLoad {
 
   #setting(id: number, value: number): void {
     switch (id) {
-      case Setting.headerTableSize:
+      case Http2Setting.headerTableSize:
         this.#encoder.setTableSize(value);
         return;
-      case Setting.enablePush:
-        if (value > 1) throw new H2Error(ErrorCode.protocolError, 'bad ENABLE_PUSH');
+      case Http2Setting.enablePush:
+        if (value > 1) throw new H2Error(Http2ErrorCode.protocolError, 'bad ENABLE_PUSH');
         return;
-      case Setting.maxFrameSize:
+      case Http2Setting.maxFrameSize:
         // We always send frames of the smallest allowed maximum, so the value itself is not needed.
-        if (value < 16_384 || value > 16_777_215) throw new H2Error(ErrorCode.protocolError, 'bad MAX_FRAME_SIZE');
+        if (value < 16_384 || value > 16_777_215) throw new H2Error(Http2ErrorCode.protocolError, 'bad MAX_FRAME_SIZE');
         return;
-      case Setting.initialWindowSize: {
-        if (value > windowBytesMax) throw new H2Error(ErrorCode.flowControlError, 'initial window too large');
+      case Http2Setting.initialWindowSize: {
+        if (value > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'initial window too large');
         const change = value - this.#peerInitialWindow;
         this.#peerInitialWindow = value;
         this.#streams.forEach((stream) => {
           stream.sendWindow += change;
-          if (stream.sendWindow > windowBytesMax) throw new H2Error(ErrorCode.flowControlError, 'window too large');
+          if (stream.sendWindow > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
           if (change > 0) this.#wake(stream);
         });
       }
@@ -795,22 +795,22 @@ export class Connection implements ConnectionLoad {
   }
 
   #onPing(b: Buffer, flags: number, id: number, start: number, end: number): void {
-    if (id !== 0) throw new H2Error(ErrorCode.protocolError, 'PING on a stream');
-    if (end - start !== 8) throw new H2Error(ErrorCode.frameSizeError, 'PING of a bad length');
-    if ((flags & Flag.ack) !== 0) {
+    if (id !== 0) throw new H2Error(Http2ErrorCode.protocolError, 'PING on a stream');
+    if (end - start !== 8) throw new H2Error(Http2ErrorCode.frameSizeError, 'PING of a bad length');
+    if ((flags & Http2Flag.ack) !== 0) {
       if (this.#draining && this.#goawayLast === Infinity && b.compare(drainPing, 0, 8, start, end) === 0) this.#finishDrain();
-      else this.#count();
+      else this.#countUselessFrame();
       return;
     }
     if (!this.#keepalive.pingReceived(this.nowMs, this.#streams.size > 0)) {
-      throw new H2Error(ErrorCode.enhanceYourCalm, 'too_many_pings');
+      throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too_many_pings');
     }
     if (this.#answered && this.#heldPing === undefined) {
       this.#answered = false;
       this.#heldPing = Buffer.from(b.subarray(start, end));
       this.#pingHeldSinceMs = this.nowMs;
       this.#pingTimer ??= this.host.grpc.clock.after(pingHeldMs, this.#releasePing);
-    } else writePing(this.out(), b.subarray(start, end), true);
+    } else writePingFrame(this.out(), b.subarray(start, end), true);
   }
 
   readonly #releasePing = (): void => {
@@ -828,7 +828,7 @@ export class Connection implements ConnectionLoad {
     if (this.#closing || this.#goawayLast !== Infinity) return;
     this.#drainTimer?.cancel();
     this.#goawayLast = this.#lastStreamId;
-    writeGoaway(this.out(), this.#lastStreamId, ErrorCode.noError, '');
+    writeGoaway(this.out(), this.#lastStreamId, Http2ErrorCode.noError, '');
     this.#closeWhenDrained();
   }
 
@@ -838,56 +838,56 @@ export class Connection implements ConnectionLoad {
     // Flush after the output of this turn.
     process.nextTick(() => {
       this.flush();
-      if (!this.#gone) this.#socket.end();
+      if (!this.#isClosed) this.#socket.end();
     });
   }
 
   #onWindowUpdate(b: Buffer, id: number, start: number, end: number): void {
-    if (end - start !== 4) throw new H2Error(ErrorCode.frameSizeError, 'WINDOW_UPDATE of a bad length');
-    if (!this.#windowUpdates.take(this.nowMs)) throw new H2Error(ErrorCode.enhanceYourCalm, 'too many WINDOW_UPDATE frames');
+    if (end - start !== 4) throw new H2Error(Http2ErrorCode.frameSizeError, 'WINDOW_UPDATE of a bad length');
+    if (!this.#windowUpdates.take(this.nowMs)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many WINDOW_UPDATE frames');
     const increment = readUint32(b, start) & 0x7fffffff;
     if (id === 0) {
-      if (increment === 0) throw new H2Error(ErrorCode.protocolError, 'WINDOW_UPDATE of nothing');
+      if (increment === 0) throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE of nothing');
       this.#sendWindow += increment;
-      if (this.#sendWindow > windowBytesMax) throw new H2Error(ErrorCode.flowControlError, 'connection window too large');
+      if (this.#sendWindow > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'connection window too large');
       if (this.#hasSendList) this.#markDirty();
       return;
     }
     const stream = this.#streams.get(id);
     if (stream === undefined) {
       // Updates for closed streams are allowed, those for streams that were never opened are not.
-      if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(ErrorCode.protocolError, 'WINDOW_UPDATE on an idle stream');
+      if (id > this.#lastStreamId || (id & 1) === 0) throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE on an idle stream');
       return;
     }
     if (increment === 0) {
-      this.#streamError(stream, ErrorCode.protocolError);
+      this.#streamError(stream, Http2ErrorCode.protocolError);
       return;
     }
     stream.sendWindow += increment;
-    if (stream.sendWindow > windowBytesMax) this.#streamError(stream, ErrorCode.flowControlError);
+    if (stream.sendWindow > flowWindowBytesMax) this.#streamError(stream, Http2ErrorCode.flowControlError);
     else this.#wake(stream);
   }
 
   // ---- streams
 
   /** Resets a stream because of a peer's error; too many of these end the connection. */
-  #streamError(stream: Http2Stream, code: ErrorCode): void {
+  #streamError(stream: Http2Stream, code: Http2ErrorCode): void {
     this.#chargeReset();
     this.resetStream(stream, code);
   }
 
   #chargeReset(cost = 1): void {
-    if (!this.#resets.take(this.nowMs, cost)) throw new H2Error(ErrorCode.enhanceYourCalm, 'too many resets');
+    if (!this.#resets.take(this.nowMs, cost)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many resets');
   }
 
-  resetStream(stream: Http2Stream, code: ErrorCode): void {
+  resetStream(stream: Http2Stream, code: Http2ErrorCode): void {
     this.#resetId(stream.id, code);
     this.#forget(stream);
     stream.abort();
     this.#closeWhenDrained();
   }
 
-  #resetId(id: number, code: ErrorCode): void {
+  #resetId(id: number, code: Http2ErrorCode): void {
     writeRstStream(this.out(), id, code);
     this.#recentResets.add(id);
   }
@@ -911,7 +911,7 @@ export class Connection implements ConnectionLoad {
   // ---- output
 
   /** The output buffer of this turn; the next flush sends it. */
-  out(): Writer {
+  out(): ProtoWriter {
     let w = this.#writer;
     if (w === undefined) {
       w = this.host.writers.take();
@@ -941,17 +941,17 @@ export class Connection implements ConnectionLoad {
 
   /** Whether this much DATA may be sent now, by the connection's window and the socket. */
   maySend(length: number): boolean {
-    return length <= this.#sendWindow && this.#sendAt === this.#sendList.length && this.#socketRoom;
+    return length <= this.#sendWindow && this.#sendAt === this.#sendList.length && this.#socketHasSpace;
   }
 
-  get #socketRoom(): boolean {
+  get #socketHasSpace(): boolean {
     return (
       this.#socket.writableLength + this.#chunkBytes + (this.#writer === undefined ? 0 : this.#writer.pos - this.#sealed) <
       this.limits.socketHighWaterBytes
     );
   }
 
-  tookWindow(length: number): void {
+  consumeSendWindow(length: number): void {
     this.#sendWindow -= length;
     this.#windowUpdates.earn(4);
   }
@@ -966,14 +966,14 @@ export class Connection implements ConnectionLoad {
    * the stream's last frame if nothing else follows it: a client handles one large frame faster
    * than many small ones.
    */
-  dataOut(id: number, length: number): Writer {
+  dataOut(id: number, length: number): ProtoWriter {
     const w = this.out();
-    const joined = w.pos - this.#dataAt - frameHeaderBytes + length;
-    if (w.pos !== this.#dataEnd || id !== this.#dataStream || joined > frameBytesMax || this.#dataAt < this.#sealed) {
+    const joined = w.pos - this.#dataAt - http2FrameHeaderBytes + length;
+    if (w.pos !== this.#dataEnd || id !== this.#dataStream || joined > http2FrameBytesMax || this.#dataAt < this.#sealed) {
       this.#dataStream = id;
       this.#dataAt = w.pos;
-      writeFrameHeader(w, length, FrameType.data, 0, id);
-    } else putFrameHeader(w.buf, this.#dataAt, joined, FrameType.data, 0, id);
+      writeFrameHeader(w, length, Http2FrameType.data, 0, id);
+    } else writeFrameHeaderAt(w.buf, this.#dataAt, joined, Http2FrameType.data, 0, id);
     this.#dataEnd = w.pos + length;
     return w;
   }
@@ -982,20 +982,20 @@ export class Connection implements ConnectionLoad {
   grpcHeaders(id: number): void {
     const w = this.out();
     const at = w.pos;
-    w.reserve(frameHeaderBytes);
-    w.pos = at + frameHeaderBytes;
+    w.reserve(http2FrameHeaderBytes);
+    w.pos = at + http2FrameHeaderBytes;
     this.#encoder.writeGrpcHeaders(w);
-    putFrameHeader(w.buf, at, w.pos - at - frameHeaderBytes, FrameType.headers, Flag.endHeaders, id);
+    writeFrameHeaderAt(w.buf, at, w.pos - at - http2FrameHeaderBytes, Http2FrameType.headers, Http2Flag.endHeaders, id);
   }
 
   /** Writes the trailers of a successful call. */
   grpcOk(id: number): void {
     const w = this.out();
     const at = w.pos;
-    w.reserve(frameHeaderBytes);
-    w.pos = at + frameHeaderBytes;
+    w.reserve(http2FrameHeaderBytes);
+    w.pos = at + http2FrameHeaderBytes;
     this.#encoder.writeGrpcOk(w);
-    putFrameHeader(w.buf, at, w.pos - at - frameHeaderBytes, FrameType.headers, Flag.endHeaders | Flag.endStream, id);
+    writeFrameHeaderAt(w.buf, at, w.pos - at - http2FrameHeaderBytes, Http2FrameType.headers, Http2Flag.endHeaders | Http2Flag.endStream, id);
   }
 
   /**
@@ -1008,13 +1008,13 @@ export class Connection implements ConnectionLoad {
     const w = this.out();
     let at = 0;
     do {
-      const n = Math.min(block.pos - at, frameBytesMax);
+      const n = Math.min(block.pos - at, http2FrameBytesMax);
       const last = at + n === block.pos;
       writeFrameHeader(
         w,
         n,
-        at === 0 ? FrameType.headers : FrameType.continuation,
-        (last ? Flag.endHeaders : 0) | (endStream && at === 0 ? Flag.endStream : 0),
+        at === 0 ? Http2FrameType.headers : Http2FrameType.continuation,
+        (last ? Http2Flag.endHeaders : 0) | (endStream && at === 0 ? Http2Flag.endStream : 0),
         id,
       );
       w.raw(block.buf.subarray(at, at + n));
@@ -1028,7 +1028,7 @@ export class Connection implements ConnectionLoad {
    */
   writeBytes(bytes: Uint8Array): void {
     const w = this.out();
-    if (bytes.length <= copyBytesMax) {
+    if (bytes.length <= inlineCopyBytesMax) {
       w.raw(bytes);
       return;
     }
@@ -1037,7 +1037,7 @@ export class Connection implements ConnectionLoad {
     this.#chunkBytes += bytes.length;
   }
 
-  #seal(w: Writer): void {
+  #seal(w: ProtoWriter): void {
     if (w.pos === this.#sealed) return;
     this.#chunks.push(w.buf.subarray(this.#sealed, w.pos));
     this.#chunkBytes += w.pos - this.#sealed;
@@ -1068,14 +1068,14 @@ export class Connection implements ConnectionLoad {
    */
   #pump(): void {
     const list = this.#sendList;
-    while (this.#sendAt < list.length && this.#socketRoom) {
+    while (this.#sendAt < list.length && this.#socketHasSpace) {
       const stream = list[this.#sendAt] as Http2Stream;
       if (stream.sendable && this.#sendWindow <= 0) break;
       this.#sendAt++;
       stream.inSendList = false;
       const n = stream.sendable ? stream.writeSome(this.#sendWindow) : 0;
       if (n === 0) continue;
-      this.tookWindow(n);
+      this.consumeSendWindow(n);
       this.#queuedBytes -= n;
       this.host.grpc.queuedBytes -= n;
       this.sent();
@@ -1095,13 +1095,13 @@ export class Connection implements ConnectionLoad {
   flush(): void {
     for (let round = 0; ; round++) {
       this.#dirty = false;
-      if (this.#gone) return;
+      if (this.#isClosed) return;
       if (this.#hasSendList) this.#pump();
       this.#write();
       // Calls that waited begin first, since streams fill the queue again.
       if (this.#deferred.size > 0) this.#beginDeferred();
       if (this.#drained.length > 0) for (const stream of this.#drained.splice(0)) stream.notifyDrained();
-      const more = (this.#dirty || this.#hasSendList) && this.#socketRoom && (this.#dirty || this.#sendWindow > 0);
+      const more = (this.#dirty || this.#hasSendList) && this.#socketHasSpace && (this.#dirty || this.#sendWindow > 0);
       if (!more) break;
       if (round === flushRoundsMax) {
         // Continue in the next turn, after other connections had theirs.
@@ -1129,7 +1129,7 @@ export class Connection implements ConnectionLoad {
     const w = this.#writer;
     if (w === undefined) return;
     if (this.#heldPing !== undefined) {
-      writePing(w, this.#heldPing, true);
+      writePingFrame(w, this.#heldPing, true);
       this.#heldPing = undefined;
     }
     const socket = this.#socket;
@@ -1150,15 +1150,15 @@ export class Connection implements ConnectionLoad {
   }
 
   /** Resumes reading, unless there is another reason to wait. */
-  readonly #readOn = (): void => {
+  readonly #resumeReading = (): void => {
     this.#resting = false;
-    if (!this.#readStopped && !this.#failed && !this.#gone) this.#socket.resume();
+    if (!this.#readStopped && !this.#failed && !this.#isClosed) this.#socket.resume();
   };
 
   #onDrain(): void {
     if (this.#readStopped) {
       this.#readStopped = false;
-      if (!this.#resting) this.#readOn();
+      if (!this.#resting) this.#resumeReading();
     }
     this.nowMs = this.host.grpc.clock.mono();
     if (this.#hasSendList) this.#markDirty();

@@ -4,9 +4,9 @@
  * A frame consists of length (3 bytes), type (1), flags (1), stream id (4, highest bit unused) and
  * payload, all big endian.
  */
-import type { Writer } from '../../api/proto-io.ts';
+import type { ProtoWriter } from '../../api/proto-io.ts';
 
-export const FrameType = {
+export const Http2FrameType = {
   data: 0,
   headers: 1,
   priority: 2,
@@ -19,9 +19,9 @@ export const FrameType = {
   continuation: 9,
 } as const;
 
-export const Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
+export const Http2Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
 
-export const ErrorCode = {
+export const Http2ErrorCode = {
   noError: 0,
   protocolError: 1,
   internalError: 2,
@@ -37,9 +37,9 @@ export const ErrorCode = {
   inadequateSecurity: 12,
   http11Required: 13,
 } as const;
-export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
+export type Http2ErrorCode = (typeof Http2ErrorCode)[keyof typeof Http2ErrorCode];
 
-export const Setting = {
+export const Http2Setting = {
   headerTableSize: 1,
   enablePush: 2,
   maxConcurrentStreams: 3,
@@ -48,25 +48,25 @@ export const Setting = {
   maxHeaderListSize: 6,
 } as const;
 
-export const frameHeaderBytes = 9;
+export const http2FrameHeaderBytes = 9;
 /**
  * The largest frame that we accept: the protocol's default. It is never raised, so that frame
  * buffers stay small.
  */
-export const frameBytesMax = 16_384;
+export const http2FrameBytesMax = 16_384;
 /** The flow-control window before any SETTINGS, and of a new connection. */
-export const initialWindowBytes = 65_535;
-export const windowBytesMax = 2_147_483_647;
-export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
+export const initialFlowWindowBytes = 65_535;
+export const flowWindowBytesMax = 2_147_483_647;
+export const http2Preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
 /** Writes a frame header and advances `w`. */
-export function writeFrameHeader(w: Writer, length: number, type: number, flags: number, streamId: number): void {
-  w.reserve(frameHeaderBytes);
-  putFrameHeader(w.buf, w.pos, length, type, flags, streamId);
-  w.pos += frameHeaderBytes;
+export function writeFrameHeader(w: ProtoWriter, length: number, type: number, flags: number, streamId: number): void {
+  w.reserve(http2FrameHeaderBytes);
+  writeFrameHeaderAt(w.buf, w.pos, length, type, flags, streamId);
+  w.pos += http2FrameHeaderBytes;
 }
 
-export function putFrameHeader(b: Buffer, at: number, length: number, type: number, flags: number, streamId: number): void {
+export function writeFrameHeaderAt(b: Buffer, at: number, length: number, type: number, flags: number, streamId: number): void {
   b[at] = length >>> 16;
   b[at + 1] = length >>> 8;
   b[at + 2] = length;
@@ -78,7 +78,7 @@ export function putFrameHeader(b: Buffer, at: number, length: number, type: numb
   b[at + 8] = streamId;
 }
 
-export function writeUint32(w: Writer, v: number): void {
+export function writeUint32(w: ProtoWriter, v: number): void {
   w.reserve(4);
   const b = w.buf;
   const p = w.pos;
@@ -89,18 +89,18 @@ export function writeUint32(w: Writer, v: number): void {
   w.pos = p + 4;
 }
 
-export function writeRstStream(w: Writer, streamId: number, code: ErrorCode): void {
-  writeFrameHeader(w, 4, FrameType.rstStream, 0, streamId);
+export function writeRstStream(w: ProtoWriter, streamId: number, code: Http2ErrorCode): void {
+  writeFrameHeader(w, 4, Http2FrameType.rstStream, 0, streamId);
   writeUint32(w, code);
 }
 
-export function writeWindowUpdate(w: Writer, streamId: number, increment: number): void {
-  writeFrameHeader(w, 4, FrameType.windowUpdate, 0, streamId);
+export function writeWindowUpdate(w: ProtoWriter, streamId: number, increment: number): void {
+  writeFrameHeader(w, 4, Http2FrameType.windowUpdate, 0, streamId);
   writeUint32(w, increment);
 }
 
-export function writeSettings(w: Writer, settings: readonly (readonly [number, number])[]): void {
-  writeFrameHeader(w, settings.length * 6, FrameType.settings, 0, 0);
+export function writeSettingsFrame(w: ProtoWriter, settings: readonly (readonly [number, number])[]): void {
+  writeFrameHeader(w, settings.length * 6, Http2FrameType.settings, 0, 0);
   for (const [id, value] of settings) {
     w.reserve(2);
     w.buf[w.pos++] = id >>> 8;
@@ -109,19 +109,19 @@ export function writeSettings(w: Writer, settings: readonly (readonly [number, n
   }
 }
 
-export function writeSettingsAck(w: Writer): void {
-  writeFrameHeader(w, 0, FrameType.settings, Flag.ack, 0);
+export function writeSettingsAck(w: ProtoWriter): void {
+  writeFrameHeader(w, 0, Http2FrameType.settings, Http2Flag.ack, 0);
 }
 
 /** `payload` is eight bytes. */
-export function writePing(w: Writer, payload: Uint8Array, ack: boolean): void {
-  writeFrameHeader(w, 8, FrameType.ping, ack ? Flag.ack : 0, 0);
+export function writePingFrame(w: ProtoWriter, payload: Uint8Array, ack: boolean): void {
+  writeFrameHeader(w, 8, Http2FrameType.ping, ack ? Http2Flag.ack : 0, 0);
   w.raw(payload);
 }
 
-export function writeGoaway(w: Writer, lastStreamId: number, code: ErrorCode, debug: string): void {
+export function writeGoaway(w: ProtoWriter, lastStreamId: number, code: Http2ErrorCode, debug: string): void {
   const text = Buffer.from(debug, 'latin1');
-  writeFrameHeader(w, 8 + text.length, FrameType.goaway, 0, 0);
+  writeFrameHeader(w, 8 + text.length, Http2FrameType.goaway, 0, 0);
   writeUint32(w, lastStreamId);
   writeUint32(w, code);
   w.raw(text);
@@ -136,10 +136,10 @@ export function readUint32(b: Uint8Array, at: number): number {
  * The connection that throws it also catches it.
  */
 export class H2Error extends Error {
-  readonly code: ErrorCode;
+  readonly code: Http2ErrorCode;
   readonly streamId: number;
 
-  constructor(code: ErrorCode, message: string, streamId = 0) {
+  constructor(code: Http2ErrorCode, message: string, streamId = 0) {
     super(message);
     this.code = code;
     this.streamId = streamId;

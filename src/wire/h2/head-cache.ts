@@ -1,7 +1,7 @@
 /** Caches parsed request headers: a client repeats a handful of header blocks. */
 import { isGrpcContentType, type GrpcServer } from '../server-call.ts';
-import type { HeaderEntry } from './hpack-decoder.ts';
-import { parseHead, sameButTimeout, type RequestHead } from './request-head.ts';
+import type { HpackEntry } from './hpack-decoder.ts';
+import { parseRequestHeaders, headersEqualExceptTimeout, type RequestHead } from './request-head.ts';
 
 /** Number of header blocks that are cached. */
 const blocksMax = 8;
@@ -13,23 +13,23 @@ const listsMax = 4;
 /** Longest block that is cached, in bytes. A repeated one consists of a few indexes. */
 const blockBytesMax = 256;
 
-interface KnownBlock {
+interface CachedBlock {
   readonly block: Uint8Array;
   /** The version of the compression table that the block refers to. */
   readonly version: number;
   readonly head: RequestHead;
 }
 
-interface KnownList {
-  readonly entries: readonly HeaderEntry[];
+interface CachedList {
+  readonly entries: readonly HpackEntry[];
   readonly head: RequestHead;
 }
 
-export class HeadCache {
+export class RequestHeadCache {
   readonly #grpc: GrpcServer;
-  readonly #blocks: KnownBlock[] = [];
+  readonly #blocks: CachedBlock[] = [];
   #nextBlock = 0;
-  readonly #lists: KnownList[] = [];
+  readonly #lists: CachedList[] = [];
   #nextList = 0;
 
   constructor(grpc: GrpcServer) {
@@ -37,11 +37,11 @@ export class HeadCache {
   }
 
   /** The cached meaning of a block, if the compression table is unchanged since. */
-  ofBlock(b: Buffer, start: number, end: number, version: number): RequestHead | undefined {
+  lookupBlock(b: Buffer, start: number, end: number, version: number): RequestHead | undefined {
     const length = end - start;
     const blocks = this.#blocks;
     next: for (let i = 0; i < blocks.length; i++) {
-      const known = blocks[i] as KnownBlock;
+      const known = blocks[i] as CachedBlock;
       const { block } = known;
       if (block.length !== length || known.version !== version) continue;
       for (let j = 0; j < length; j++) if (block[j] !== b[start + j]) continue next;
@@ -62,13 +62,13 @@ export class HeadCache {
   }
 
   /** The meaning of a list of fields; undefined if it is not a valid request. */
-  of(entries: readonly HeaderEntry[]): RequestHead | undefined {
+  of(entries: readonly HpackEntry[]): RequestHead | undefined {
     const lists = this.#lists;
     for (let i = 0; i < lists.length; i++) {
-      const known = lists[i] as KnownList;
-      if (sameButTimeout(entries, known.entries)) return known.head;
+      const known = lists[i] as CachedList;
+      if (headersEqualExceptTimeout(entries, known.entries)) return known.head;
     }
-    const parsed = parseHead(entries);
+    const parsed = parseRequestHeaders(entries);
     if (parsed === undefined) return undefined;
     const { method, scheme, path, authority, fields, contentLength } = parsed;
     const call = isGrpcContentType(parsed.contentType) ? this.#grpc.head(method, path, authority, fields) : undefined;

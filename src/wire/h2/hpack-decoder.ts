@@ -3,12 +3,12 @@
  * header costs one array read, and is checked only when it enters the table.
  */
 import { huffmanDecode } from './huffman.ts';
-import { staticFields } from './hpack-tables.ts';
+import { hpackStaticTable } from './hpack-tables.ts';
 import type { HeaderTrace } from '../header-trace.ts';
-import { ErrorCode, H2Error } from './frames.ts';
+import { Http2ErrorCode, H2Error } from './frames.ts';
 
-/** The role of a field in a request. `FieldKind.bad` makes the request malformed. */
-export const FieldKind = {
+/** The role of a field in a request. `HeaderFieldKind.bad` makes the request malformed. */
+export const HeaderFieldKind = {
   regular: 0,
   method: 1,
   scheme: 2,
@@ -20,14 +20,14 @@ export const FieldKind = {
   contentLength: 8,
   host: 9,
 } as const;
-export type FieldKind = (typeof FieldKind)[keyof typeof FieldKind];
+export type HeaderFieldKind = (typeof HeaderFieldKind)[keyof typeof HeaderFieldKind];
 
-export class HeaderEntry {
+export class HpackEntry {
   readonly name: string;
   readonly value: string;
   /** The size as defined by RFC 9113 and HPACK. */
   readonly size: number;
-  readonly kind: FieldKind;
+  readonly kind: HeaderFieldKind;
 
   constructor(name: string, value: string) {
     this.name = name;
@@ -35,7 +35,7 @@ export class HeaderEntry {
     // pseudo-header it is an error.
     this.value = edgeSpace.test(value) && !name.startsWith(':') ? value.replace(/^[ \t]+|[ \t]+$/g, '') : value;
     this.size = name.length + value.length + 32;
-    this.kind = kindOf(name, this.value);
+    this.kind = classifyField(name, this.value);
   }
 }
 
@@ -44,40 +44,40 @@ const nameRule = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const valueRule = /^[^\0\r\n]*$/;
 const edgeSpace = /^[ \t]|[ \t]$/;
 
-function kindOf(name: string, value: string): FieldKind {
-  if (!valueRule.test(value) || edgeSpace.test(value)) return FieldKind.bad;
+function classifyField(name: string, value: string): HeaderFieldKind {
+  if (!valueRule.test(value) || edgeSpace.test(value)) return HeaderFieldKind.bad;
   switch (name) {
     case ':method':
-      return FieldKind.method;
+      return HeaderFieldKind.method;
     case ':scheme':
-      return FieldKind.scheme;
+      return HeaderFieldKind.scheme;
     case ':path':
-      return FieldKind.path;
+      return HeaderFieldKind.path;
     case ':authority':
-      return FieldKind.authority;
+      return HeaderFieldKind.authority;
     case 'content-type':
-      return FieldKind.contentType;
+      return HeaderFieldKind.contentType;
     case 'grpc-timeout':
-      return FieldKind.timeout;
+      return HeaderFieldKind.timeout;
     case 'content-length':
-      return /^[0-9]{1,15}$/.test(value) ? FieldKind.contentLength : FieldKind.bad;
+      return /^[0-9]{1,15}$/.test(value) ? HeaderFieldKind.contentLength : HeaderFieldKind.bad;
     case 'host':
-      return FieldKind.host;
+      return HeaderFieldKind.host;
     // Headers for HTTP/1.1 connections are not allowed in HTTP/2.
     case 'connection':
     case 'keep-alive':
     case 'proxy-connection':
     case 'transfer-encoding':
     case 'upgrade':
-      return FieldKind.bad;
+      return HeaderFieldKind.bad;
     case 'te':
-      return value.toLowerCase() === 'trailers' ? FieldKind.regular : FieldKind.bad;
+      return value.toLowerCase() === 'trailers' ? HeaderFieldKind.regular : HeaderFieldKind.bad;
     default:
-      return nameRule.test(name) ? FieldKind.regular : FieldKind.bad;
+      return nameRule.test(name) ? HeaderFieldKind.regular : HeaderFieldKind.bad;
   }
 }
 
-const staticEntries: readonly HeaderEntry[] = staticFields.map(([name, value]) => new HeaderEntry(name, value));
+const staticEntries: readonly HpackEntry[] = hpackStaticTable.map(([name, value]) => new HpackEntry(name, value));
 const staticCount = staticEntries.length;
 
 export class HpackDecoder {
@@ -97,7 +97,7 @@ export class HpackDecoder {
   readonly #countMax: number;
   readonly #trace: HeaderTrace | undefined;
   /** The newest entry is last; those before `#first` are evicted. */
-  #dynamic: (HeaderEntry | undefined)[] = [];
+  #dynamic: (HpackEntry | undefined)[] = [];
   #first = 0;
   #bytes = 0;
   #limit: number;
@@ -123,7 +123,7 @@ export class HpackDecoder {
    * Appends the fields of the block `b[start, end)` to `out`. @throws H2Error  COMPRESSION_ERROR:
    * the connection cannot go on.
    */
-  decode(b: Uint8Array, start: number, end: number, out: HeaderEntry[]): void {
+  decode(b: Uint8Array, start: number, end: number, out: HpackEntry[]): void {
     this.#buf = b;
     this.#pos = start;
     this.#end = end;
@@ -138,7 +138,7 @@ export class HpackDecoder {
         this.#insert(entry);
         this.#take(entry, out, false);
       } else if (byte >= 32) {
-        if (any) throw new H2Error(ErrorCode.compressionError, 'table size update after a field');
+        if (any) throw new H2Error(Http2ErrorCode.compressionError, 'table size update after a field');
         this.#resize(this.#integer(5));
         continue;
       } else this.#take(this.#literal(4), out, byte >= 16);
@@ -147,27 +147,27 @@ export class HpackDecoder {
     this.#buf = staticBuffer;
   }
 
-  #take(entry: HeaderEntry, out: HeaderEntry[], sensitive: boolean): void {
+  #take(entry: HpackEntry, out: HpackEntry[], sensitive: boolean): void {
     if (this.#trace !== undefined) this.#trace(entry.name, entry.value, sensitive);
     this.listBytes += entry.size;
     if (this.listBytes > this.#listBytesMax || out.length >= this.#countMax) this.tooLarge = true;
     else out.push(entry);
   }
 
-  #entry(index: number): HeaderEntry {
-    if (index > 0 && index <= staticCount) return staticEntries[index - 1] as HeaderEntry;
+  #entry(index: number): HpackEntry {
+    if (index > 0 && index <= staticCount) return staticEntries[index - 1] as HpackEntry;
     const entry = index === 0 ? undefined : this.#dynamic[this.#dynamic.length - (index - staticCount)];
-    if (entry === undefined) throw new H2Error(ErrorCode.compressionError, `no table entry ${index}`);
+    if (entry === undefined) throw new H2Error(Http2ErrorCode.compressionError, `no table entry ${index}`);
     return entry;
   }
 
-  #literal(prefix: number): HeaderEntry {
+  #literal(prefix: number): HpackEntry {
     const index = this.#integer(prefix);
     const name = index === 0 ? this.#string() : this.#entry(index).name;
-    return new HeaderEntry(name, this.#string());
+    return new HpackEntry(name, this.#string());
   }
 
-  #insert(entry: HeaderEntry): void {
+  #insert(entry: HpackEntry): void {
     this.version++;
     if (entry.size > this.#limit) {
       // An entry larger than the whole table empties it, and is not stored.
@@ -182,7 +182,7 @@ export class HpackDecoder {
   }
 
   #resize(limit: number): void {
-    if (limit > this.#tableBytesMax) throw new H2Error(ErrorCode.compressionError, 'table size above the limit');
+    if (limit > this.#tableBytesMax) throw new H2Error(Http2ErrorCode.compressionError, 'table size above the limit');
     this.version++;
     this.#limit = limit;
     this.#evict();
@@ -190,7 +190,7 @@ export class HpackDecoder {
 
   #evict(): void {
     while (this.#bytes > this.#limit) {
-      this.#bytes -= (this.#dynamic[this.#first] as HeaderEntry).size;
+      this.#bytes -= (this.#dynamic[this.#first] as HpackEntry).size;
       this.#dynamic[this.#first++] = undefined;
     }
     // Remove evicted entries from the array now and then. A table of 4 KiB holds at most 128
@@ -210,25 +210,25 @@ export class HpackDecoder {
       v += (byte & 127) << shift;
       if (byte < 128) return v;
     }
-    throw new H2Error(ErrorCode.compressionError, 'integer too large');
+    throw new H2Error(Http2ErrorCode.compressionError, 'integer too large');
   }
 
   #byte(): number {
-    if (this.#pos >= this.#end) throw new H2Error(ErrorCode.compressionError, 'block ends inside a field');
+    if (this.#pos >= this.#end) throw new H2Error(Http2ErrorCode.compressionError, 'block ends inside a field');
     return this.#buf[this.#pos++] as number;
   }
 
   #string(): string {
-    if (this.#pos >= this.#end) throw new H2Error(ErrorCode.compressionError, 'block ends inside a field');
+    if (this.#pos >= this.#end) throw new H2Error(Http2ErrorCode.compressionError, 'block ends inside a field');
     const coded = (this.#buf[this.#pos] as number) >= 128;
     const length = this.#integer(7);
     const start = this.#pos;
     const end = start + length;
-    if (end > this.#end) throw new H2Error(ErrorCode.compressionError, 'string runs past the block');
+    if (end > this.#end) throw new H2Error(Http2ErrorCode.compressionError, 'string runs past the block');
     this.#pos = end;
     if (!coded) return (this.#buf as Buffer).latin1Slice(start, end);
     const text = huffmanDecode(this.#buf, start, end);
-    if (text === undefined) throw new H2Error(ErrorCode.compressionError, 'bad Huffman code');
+    if (text === undefined) throw new H2Error(Http2ErrorCode.compressionError, 'bad Huffman code');
     return text;
   }
 }

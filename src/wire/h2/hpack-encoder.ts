@@ -3,7 +3,7 @@
  * dynamic table: gRPC's content type, and the status OK. From then on, the header blocks of a
  * successful call take two bytes and one byte. All other fields are sent as plain literals.
  */
-import type { Writer } from '../../api/proto-io.ts';
+import type { ProtoWriter } from '../../api/proto-io.ts';
 
 /** Bytes that these two fields take in the dynamic table (RFC 7541 §4.1). */
 const entriesBytes = 12 + 16 + 32 + (11 + 1 + 32);
@@ -39,19 +39,19 @@ export class HpackEncoder {
    * Begins a header block. Must be called for every block of the connection, in the order of
    * sending.
    */
-  #begin(w: Writer): void {
+  #begin(w: ProtoWriter): void {
     if (this.#pendingSize === undefined) return;
     writeInteger(w, 0x20, 5, this.#pendingSize);
     this.#pendingSize = undefined;
   }
 
   /** `:status: 200`, `content-type: application/grpc`. */
-  writeGrpcHeaders(w: Writer): void {
+  writeGrpcHeaders(w: ProtoWriter): void {
     this.#begin(w);
     w.reserve(32);
     w.buf[w.pos++] = statusOk;
     if (this.#contentTypeIn) w.buf[w.pos++] = this.#grpcOkIn ? indexedContentType : contentTypeAlone;
-    else if (this.#tableBytes < entriesBytes) writeLiteral(w, contentTypeName, undefined, 'application/grpc');
+    else if (this.#tableBytes < entriesBytes) writeHpackLiteral(w, contentTypeName, undefined, 'application/grpc');
     else {
       this.#contentTypeIn = true;
       writeInteger(w, 0x40, 6, contentTypeName);
@@ -60,11 +60,11 @@ export class HpackEncoder {
   }
 
   /** `grpc-status: 0`. */
-  writeGrpcOk(w: Writer): void {
+  writeGrpcOk(w: ProtoWriter): void {
     this.#begin(w);
     w.reserve(32);
     if (this.#grpcOkIn) w.buf[w.pos++] = indexedGrpcOk;
-    else if (!this.#contentTypeIn) writeLiteral(w, 0, 'grpc-status', '0');
+    else if (!this.#contentTypeIn) writeHpackLiteral(w, 0, 'grpc-status', '0');
     else {
       this.#grpcOkIn = true;
       w.buf[w.pos++] = 0x40;
@@ -77,26 +77,26 @@ export class HpackEncoder {
    * Writes a header block with these fields. Names must be in lower case; with `status` 0, `:status`
    * is omitted (trailers).
    */
-  writeFields(w: Writer, status: number, fields: Iterable<readonly [string, string]>): void {
+  writeFields(w: ProtoWriter, status: number, fields: Iterable<readonly [string, string]>): void {
     this.#begin(w);
     if (status === 200) {
       w.reserve(1);
       w.buf[w.pos++] = statusOk;
-    } else if (status !== 0) writeLiteral(w, statusName, undefined, String(status));
-    for (const [name, value] of fields) writeLiteral(w, 0, name, value);
+    } else if (status !== 0) writeHpackLiteral(w, statusName, undefined, String(status));
+    for (const [name, value] of fields) writeHpackLiteral(w, 0, name, value);
   }
 }
 
 /**
  * Writes a field that is not stored in the table, with the index of its name or the name itself.
  */
-export function writeLiteral(w: Writer, nameIndex: number, name: string | undefined, value: string): void {
+export function writeHpackLiteral(w: ProtoWriter, nameIndex: number, name: string | undefined, value: string): void {
   writeInteger(w, 0, 4, nameIndex);
   if (name !== undefined) writeString(w, name);
   writeString(w, value);
 }
 
-function writeInteger(w: Writer, pattern: number, prefix: number, v: number): void {
+function writeInteger(w: ProtoWriter, pattern: number, prefix: number, v: number): void {
   w.reserve(6);
   const mask = (1 << prefix) - 1;
   if (v < mask) {
@@ -107,7 +107,7 @@ function writeInteger(w: Writer, pattern: number, prefix: number, v: number): vo
   w.varint32(v - mask);
 }
 
-function writeString(w: Writer, text: string): void {
+function writeString(w: ProtoWriter, text: string): void {
   writeInteger(w, 0, 7, text.length);
   w.reserve(text.length);
   w.pos += w.buf.latin1Write(text, w.pos, text.length);

@@ -3,7 +3,7 @@
  */
 
 /** Name and value of static entries 1 to 61. */
-export const staticFields: readonly (readonly [string, string])[] = [
+export const hpackStaticTable: readonly (readonly [string, string])[] = [
   [':authority', ''],
   [':method', 'GET'],
   [':method', 'POST'],
@@ -93,4 +93,4 @@ function canonicalCode(): HuffmanCode {
   return { codes: Uint32Array.from(lengths, (length) => (next[length] as number)++), lengths };
 }
 
-export const huffman: HuffmanCode = canonicalCode();
+export const hpackHuffmanCode: HuffmanCode = canonicalCode();

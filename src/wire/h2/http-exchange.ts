@@ -1,7 +1,7 @@
 /** An HTTP request and its response on an HTTP/2 stream. */
-import type { PeerInfo } from '../call.ts';
-import { headerMap, lowerNames, type HttpHeaders, type HttpRequest, type HttpResponse } from '../http.ts';
-import { ErrorCode } from './frames.ts';
+import type { CallPeerInfo } from '../call.ts';
+import { buildHeaderMap, lowercaseHeaderNames, type HttpHeaders, type HttpRequest, type HttpResponse } from '../http.ts';
+import { Http2ErrorCode } from './frames.ts';
 import type { Http2Stream } from './stream.ts';
 
 export class HttpExchange implements HttpRequest, HttpResponse {
@@ -10,7 +10,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
   readonly host: string;
   readonly protocol = '2' as const;
   readonly secure: boolean;
-  readonly peer: PeerInfo;
+  readonly peer: CallPeerInfo;
   onData: ((chunk: Uint8Array) => void) | undefined = undefined;
   onEnd: (() => void) | undefined = undefined;
   onAbort: (() => void) | undefined = undefined;
@@ -40,7 +40,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
   }
 
   get headers(): ReadonlyMap<string, string> {
-    return (this.#headers ??= headerMap(this.#stream.head.fields));
+    return (this.#headers ??= buildHeaderMap(this.#stream.head.fields));
   }
 
   get bufferedBytes(): number {
@@ -95,7 +95,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
     if (this.headSent) return;
     this.headSent = true;
     const fields: [string, string][] = [];
-    for (const [name, value] of Object.entries(lowerNames(headers))) {
+    for (const [name, value] of Object.entries(lowercaseHeaderNames(headers))) {
       for (const one of typeof value === 'string' ? [value] : value) fields.push([name, one.replace(/[\0\r\n]/g, ' ')]);
     }
     if (headers.date === undefined && headers.Date === undefined) {
@@ -111,7 +111,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
     if (this.ended) return false;
     this.head(200, {});
     this.#sendHead(false);
-    if (this.method !== 'HEAD') this.#stream.sendBody(bytesOf(chunk));
+    if (this.method !== 'HEAD') this.#stream.sendBody(chunkToBytes(chunk));
     if (this.#stream.queuedBytes < this.#stream.connection.limits.streamHighWaterBytes) return true;
     this.#wantsDrain = true;
     return false;
@@ -121,7 +121,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
     if (this.ended) return;
     this.head(200, {});
     this.ended = true;
-    const bytes = chunk === undefined || this.method === 'HEAD' ? undefined : bytesOf(chunk);
+    const bytes = chunk === undefined || this.method === 'HEAD' ? undefined : chunkToBytes(chunk);
     if (bytes === undefined || bytes.length === 0) {
       if (this.#head !== undefined) this.#sendHead(true);
       else this.#stream.endBody();
@@ -134,7 +134,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
 
   abort(): void {
     if (this.ended) return;
-    this.#stream.connection.resetStream(this.#stream, ErrorCode.internalError);
+    this.#stream.connection.resetStream(this.#stream, Http2ErrorCode.internalError);
   }
 
   #sendHead(end: boolean): void {
@@ -157,6 +157,6 @@ export class HttpExchange implements HttpRequest, HttpResponse {
   }
 }
 
-function bytesOf(chunk: Uint8Array | string): Uint8Array {
+function chunkToBytes(chunk: Uint8Array | string): Uint8Array {
   return typeof chunk === 'string' ? Buffer.from(chunk, 'utf8') : chunk;
 }

@@ -3,7 +3,7 @@
  * in one flat array. An entry holds either a symbol with its number of bits, or the number of the
  * next table.
  */
-import { huffman } from './hpack-tables.ts';
+import { hpackHuffmanCode } from './hpack-tables.ts';
 
 const isTable = 1 << 20;
 /** The number of tables that HPACK's code needs. */
@@ -18,8 +18,8 @@ function build(): void {
   const places = new Int32Array(256 * tablesMax);
   let count = 1;
   for (let symbol = 0; symbol < 256; symbol++) {
-    const code = huffman.codes[symbol] as number;
-    let left = huffman.lengths[symbol] as number;
+    const code = hpackHuffmanCode.codes[symbol] as number;
+    let left = hpackHuffmanCode.lengths[symbol] as number;
     let table = 0;
     while (left > 8) {
       left -= 8;

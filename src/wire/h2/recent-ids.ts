@@ -3,28 +3,28 @@
 /** Number of ids that are remembered; newer ones replace them. */
 const recentIdsMax = 1024;
 
-export class RecentIds {
+export class RecentStreamIds {
   /** Each id has a fixed slot; consecutive ids have different ones. 0 = empty. */
   #ids: Int32Array | undefined;
 
   add(id: number): void {
     this.#ids ??= new Int32Array(recentIdsMax);
-    this.#ids[place(id)] = id;
+    this.#ids[slotIndex(id)] = id;
   }
 
   has(id: number): boolean {
-    return this.#ids !== undefined && this.#ids[place(id)] === id;
+    return this.#ids !== undefined && this.#ids[slotIndex(id)] === id;
   }
 
   /** Returns false when the id was not there. */
   delete(id: number): boolean {
     if (!this.has(id)) return false;
-    (this.#ids as Int32Array)[place(id)] = 0;
+    (this.#ids as Int32Array)[slotIndex(id)] = 0;
     return true;
   }
 }
 
 /** All ids of one side are odd or all are even, so half the id is the slot. */
-function place(id: number): number {
+function slotIndex(id: number): number {
   return (id >>> 1) % recentIdsMax;
 }

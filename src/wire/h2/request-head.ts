@@ -1,7 +1,7 @@
 /** Parses the header fields of a request by the rules of RFC 9113 §8. */
-import { parseTimeout } from '../grpc-text.ts';
-import type { CallHead } from '../server-call.ts';
-import { FieldKind, type HeaderEntry } from './hpack-decoder.ts';
+import { parseGrpcTimeout } from '../grpc-text.ts';
+import type { GrpcRequestHead } from '../server-call.ts';
+import { HeaderFieldKind, type HpackEntry } from './hpack-decoder.ts';
 
 /** A parsed request head. Immutable, since all requests with the same header block share it. */
 export interface RequestHead {
@@ -10,26 +10,26 @@ export interface RequestHead {
   readonly path: string;
   readonly authority: string;
   /** Undefined if the request is not gRPC. */
-  readonly call: CallHead | undefined;
+  readonly call: GrpcRequestHead | undefined;
   readonly timeoutMs: number;
   /** The regular fields, in their order. */
-  readonly fields: readonly HeaderEntry[];
+  readonly fields: readonly HpackEntry[];
   /** −1 without this header. */
   readonly contentLength: number;
 }
 
-export interface ParsedHead {
+export interface ParsedRequestHeaders {
   method: string;
   scheme: string;
   path: string;
   authority: string;
   contentType: string | undefined;
   contentLength: number;
-  fields: HeaderEntry[];
+  fields: HpackEntry[];
 }
 
 /** Parses the fields of a request; undefined when they are malformed. */
-export function parseHead(entries: readonly HeaderEntry[]): ParsedHead | undefined {
+export function parseRequestHeaders(entries: readonly HpackEntry[]): ParsedRequestHeaders | undefined {
   let method: string | undefined;
   let scheme: string | undefined;
   let path: string | undefined;
@@ -39,22 +39,22 @@ export function parseHead(entries: readonly HeaderEntry[]): ParsedHead | undefin
   let contentLength = -1;
   let regular = 0;
   for (let i = 0; i < entries.length; i++) {
-    const entry = entries[i] as HeaderEntry;
+    const entry = entries[i] as HpackEntry;
     const { kind } = entry;
-    if (kind >= FieldKind.method && kind <= FieldKind.authority) {
+    if (kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority) {
       // Pseudo-headers must come first, each only once.
       if (regular !== i) return undefined;
       regular = i + 1;
       switch (kind) {
-        case FieldKind.method:
+        case HeaderFieldKind.method:
           if (method !== undefined) return undefined;
           method = entry.value;
           break;
-        case FieldKind.scheme:
+        case HeaderFieldKind.scheme:
           if (scheme !== undefined) return undefined;
           scheme = entry.value;
           break;
-        case FieldKind.path:
+        case HeaderFieldKind.path:
           if (path !== undefined) return undefined;
           path = entry.value;
           break;
@@ -65,15 +65,15 @@ export function parseHead(entries: readonly HeaderEntry[]): ParsedHead | undefin
       continue;
     }
     switch (kind) {
-      case FieldKind.bad:
+      case HeaderFieldKind.bad:
         return undefined;
-      case FieldKind.contentType:
+      case HeaderFieldKind.contentType:
         contentType ??= entry.value;
         break;
-      case FieldKind.host:
+      case HeaderFieldKind.host:
         host = entry.value;
         break;
-      case FieldKind.contentLength: {
+      case HeaderFieldKind.contentLength: {
         const length = Number(entry.value);
         if (contentLength >= 0 && contentLength !== length) return undefined;
         contentLength = length;
@@ -100,29 +100,29 @@ export function parseHead(entries: readonly HeaderEntry[]): ParsedHead | undefin
 }
 
 /** Whether the fields are valid request trailers, which have no pseudo-headers. */
-export function areTrailers(entries: readonly HeaderEntry[]): boolean {
-  for (const { kind } of entries) if (kind === FieldKind.bad || (kind >= FieldKind.method && kind <= FieldKind.authority)) return false;
+export function areValidTrailers(entries: readonly HpackEntry[]): boolean {
+  for (const { kind } of entries) if (kind === HeaderFieldKind.bad || (kind >= HeaderFieldKind.method && kind <= HeaderFieldKind.authority)) return false;
   return true;
 }
 
 /** `grpc-timeout` in milliseconds: Infinity without one, NaN for an invalid one. */
-export function timeoutOf(entries: readonly HeaderEntry[]): number {
+export function readGrpcTimeoutMs(entries: readonly HpackEntry[]): number {
   for (let i = entries.length - 1; i >= 0; i--) {
-    const entry = entries[i] as HeaderEntry;
-    if (entry.kind !== FieldKind.timeout) continue;
-    const parsed = parseTimeout(entry.value);
+    const entry = entries[i] as HpackEntry;
+    if (entry.kind !== HeaderFieldKind.timeout) continue;
+    const parsed = parseGrpcTimeout(entry.value);
     return typeof parsed === 'number' ? parsed : NaN;
   }
   return Infinity;
 }
 
 /** Whether two lists are equal except for the value of `grpc-timeout`. */
-export function sameButTimeout(a: readonly HeaderEntry[], b: readonly HeaderEntry[]): boolean {
+export function headersEqualExceptTimeout(a: readonly HpackEntry[], b: readonly HpackEntry[]): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) {
-    const x = a[i] as HeaderEntry;
-    const y = b[i] as HeaderEntry;
-    if (x === y || (x.kind === FieldKind.timeout && y.kind === FieldKind.timeout)) continue;
+    const x = a[i] as HpackEntry;
+    const y = b[i] as HpackEntry;
+    if (x === y || (x.kind === HeaderFieldKind.timeout && y.kind === HeaderFieldKind.timeout)) continue;
     if (x.name !== y.name || x.value !== y.value) return false;
   }
   return true;

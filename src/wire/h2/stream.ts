@@ -3,13 +3,13 @@
  * exchange.
  */
 import type { Timer } from '../../base/clock.ts';
-import type { Codec } from '../../api/proto-io.ts';
+import type { ProtoCodec } from '../../api/proto-io.ts';
 import { Code, type Status } from '../../api/status.ts';
-import { encodeMessage } from '../grpc-text.ts';
+import { encodeGrpcMessageHeader } from '../grpc-text.ts';
 import type { ConnectionLoad } from '../call.ts';
-import { defaultContentType, ServerCall, type CallCarrier, type CallHead } from '../server-call.ts';
-import type { Connection } from './connection.ts';
-import { ErrorCode, Flag, frameBytesMax, frameHeaderBytes, FrameType, putFrameHeader } from './frames.ts';
+import { grpcContentType, ServerCall, type CallTransport, type GrpcRequestHead } from '../server-call.ts';
+import type { Http2ServerConnection } from './connection.ts';
+import { Http2ErrorCode, Http2Flag, http2FrameBytesMax, http2FrameHeaderBytes, Http2FrameType, writeFrameHeaderAt } from './frames.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
 
@@ -17,7 +17,7 @@ import type { RequestHead } from './request-head.ts';
  * Parts up to this size are copied into the connection's buffer; larger ones are passed to the
  * socket directly.
  */
-export const copyBytesMax = 4_096;
+export const inlineCopyBytesMax = 4_096;
 const messagePrefixBytes = 5;
 /** While much output waits, requests up to this size are examined: they may begin if their answers are short. */
 const shortRequestBytesMax = 65_536;
@@ -29,11 +29,11 @@ const shortRequestBytesMax = 65_536;
 const earlyEndMs = 200;
 
 /** How a stream's sending side ends once its queue is empty. */
-type End = 'data' | Status;
+type StreamEnding = 'data' | Status;
 
-export class Http2Stream implements CallCarrier {
+export class Http2Stream implements CallTransport {
   readonly id: number;
-  readonly connection: Connection;
+  readonly connection: Http2ServerConnection;
   readonly head: RequestHead;
   /** Stored here rather than in the head, which several requests share. */
   readonly timeoutMs: number;
@@ -54,7 +54,7 @@ export class Http2Stream implements CallCarrier {
   inSendList = false;
   /** When output last advanced. A peer that accepts nothing is disconnected. */
   progressMs = 0;
-  #end: End | undefined = undefined;
+  #end: StreamEnding | undefined = undefined;
   /** Delays the end of an HTTP response that is complete before its request. */
   #heldEnd: Timer | undefined = undefined;
   #paused = false;
@@ -67,7 +67,7 @@ export class Http2Stream implements CallCarrier {
 
   constructor(
     id: number,
-    connection: Connection,
+    connection: Http2ServerConnection,
     head: RequestHead,
     timeoutMs: number,
     sendWindow: number,
@@ -122,7 +122,7 @@ export class Http2Stream implements CallCarrier {
     if (call.entry?.unary === undefined || this.timeoutMs !== Infinity) this.#beginCall(call);
   }
 
-  #beginCall(head: CallHead): ServerCall {
+  #beginCall(head: GrpcRequestHead): ServerCall {
     const call = new ServerCall(this.connection.host.grpc, head, this, this.connection.peer, this.startedMs, this.timeoutMs);
     this.call = call;
     call.start();
@@ -148,7 +148,7 @@ export class Http2Stream implements CallCarrier {
     this.#bodyBytes += chunk.length;
     const { contentLength } = this.head;
     if (contentLength >= 0 && this.#bodyBytes > contentLength) return false;
-    if (endStream && this.#bodyBytes < contentLength && !this.#answered) return false;
+    if (endStream && this.#bodyBytes < contentLength && !this.#isResponseComplete) return false;
     // Set before the message is handled, so that an answer in the same turn can end the stream.
     if (endStream) this.remoteClosed = true;
     if (chunk.length > 0) {
@@ -188,14 +188,14 @@ export class Http2Stream implements CallCarrier {
 
   lengthMissing(): boolean {
     const { contentLength } = this.head;
-    return contentLength > 0 && this.#bodyBytes !== contentLength && !this.#answered;
+    return contentLength > 0 && this.#bodyBytes !== contentLength && !this.#isResponseComplete;
   }
 
   /**
    * Whether the response is complete. curl then stops sending its body early, which is not an
    * error.
    */
-  get #answered(): boolean {
+  get #isResponseComplete(): boolean {
     return this.#heldEnd !== undefined || this.#end === 'data';
   }
 
@@ -267,30 +267,30 @@ export class Http2Stream implements CallCarrier {
     return this.connection;
   }
 
-  sendMessage(codec: Codec<unknown>, message: unknown, last: boolean): number {
+  sendMessage(codec: ProtoCodec<unknown>, message: unknown, last: boolean): number {
     if (this.localClosed) return 0;
     const { connection } = this;
     const w = connection.out();
     connection.sent();
     if (!this.headersSent) this.#writeHeaders();
     const at = w.pos;
-    const bodyAt = at + frameHeaderBytes + messagePrefixBytes;
-    w.reserve(frameHeaderBytes + messagePrefixBytes);
+    const bodyAt = at + http2FrameHeaderBytes + messagePrefixBytes;
+    w.reserve(http2FrameHeaderBytes + messagePrefixBytes);
     w.pos = bodyAt;
     codec.write(message as never, w);
     const bytes = w.pos - bodyAt;
     const length = bytes + messagePrefixBytes;
-    putMessagePrefix(w.buf, at + frameHeaderBytes, bytes, false);
-    if (this.queuedBytes === 0 && length <= frameBytesMax && length <= this.sendWindow && connection.maySend(length)) {
-      putFrameHeader(w.buf, at, length, FrameType.data, 0, this.id);
+    putMessagePrefix(w.buf, at + http2FrameHeaderBytes, bytes, false);
+    if (this.queuedBytes === 0 && length <= http2FrameBytesMax && length <= this.sendWindow && connection.maySend(length)) {
+      writeFrameHeaderAt(w.buf, at, length, Http2FrameType.data, 0, this.id);
       this.sendWindow -= length;
-      connection.tookWindow(length);
+      connection.consumeSendWindow(length);
       if (last) this.#writeTrailers(undefined);
       return bytes;
     }
     // The message has to wait, at least in part, so copy it out of the shared buffer.
     const framed = Buffer.allocUnsafeSlow(length);
-    w.buf.copy(framed, 0, at + frameHeaderBytes, w.pos);
+    w.buf.copy(framed, 0, at + http2FrameHeaderBytes, w.pos);
     w.pos = at;
     this.#enqueue(framed);
     if (last) this.#endAfterQueue(undefined);
@@ -303,14 +303,14 @@ export class Http2Stream implements CallCarrier {
     const length = bytes + messagePrefixBytes;
     connection.sent();
     if (!this.headersSent) this.#writeHeaders();
-    if (this.queuedBytes === 0 && bytes <= copyBytesMax && length <= this.sendWindow && connection.maySend(length)) {
+    if (this.queuedBytes === 0 && bytes <= inlineCopyBytesMax && length <= this.sendWindow && connection.maySend(length)) {
       const w = connection.dataOut(this.id, length);
       w.reserve(length);
       putMessagePrefix(w.buf, w.pos, bytes, compressed);
       w.pos += messagePrefixBytes;
       for (const part of parts) w.raw(part);
       this.sendWindow -= length;
-      connection.tookWindow(length);
+      connection.consumeSendWindow(length);
       if (last) this.#writeTrailers(undefined);
       return;
     }
@@ -332,9 +332,9 @@ export class Http2Stream implements CallCarrier {
     if (last) this.#endAfterQueue(undefined);
   }
 
-  breakOff({ code }: Status): void {
+  abortMidMessage({ code }: Status): void {
     // After a refused stream, clients see Unavailable and retry.
-    if (!this.localClosed) this.connection.resetStream(this, code === Code.Unavailable ? ErrorCode.refusedStream : ErrorCode.internalError);
+    if (!this.localClosed) this.connection.resetStream(this, code === Code.Unavailable ? Http2ErrorCode.refusedStream : Http2ErrorCode.internalError);
   }
 
   #enqueuePrefix(bytes: number, compressed: boolean): void {
@@ -352,8 +352,8 @@ export class Http2Stream implements CallCarrier {
 
   #writeHeaders(): void {
     this.headersSent = true;
-    const call = this.head.call as CallHead;
-    if (call.contentType === defaultContentType && !call.gzip) this.connection.grpcHeaders(this.id);
+    const call = this.head.call as GrpcRequestHead;
+    if (call.contentType === grpcContentType && !call.gzip) this.connection.grpcHeaders(this.id);
     else {
       const fields: [string, string][] = [['content-type', call.contentType]];
       if (call.gzip) fields.push(['grpc-encoding', 'gzip']);
@@ -367,9 +367,9 @@ export class Http2Stream implements CallCarrier {
     if (this.headersSent && (status === undefined || status.code === 0)) this.connection.grpcOk(this.id);
     else {
       const fields: [string, string][] = [];
-      if (!this.headersSent) fields.push(['content-type', this.head.call?.contentType ?? defaultContentType]);
+      if (!this.headersSent) fields.push(['content-type', this.head.call?.contentType ?? grpcContentType]);
       fields.push(['grpc-status', String(status?.code ?? 0)]);
-      if (status !== undefined && status.message !== '') fields.push(['grpc-message', encodeMessage(status.message)]);
+      if (status !== undefined && status.message !== '') fields.push(['grpc-message', encodeGrpcMessageHeader(status.message)]);
       this.connection.headers(this.id, this.headersSent ? 0 : (this.head.call?.httpStatus ?? 200), fields, true);
       this.headersSent = true;
     }
@@ -433,21 +433,21 @@ export class Http2Stream implements CallCarrier {
    */
   writeSome(bytesMax: number): number {
     if (this.localClosed) return 0;
-    const length = Math.max(0, Math.min(bytesMax, this.queuedBytes, frameBytesMax, this.sendWindow));
+    const length = Math.max(0, Math.min(bytesMax, this.queuedBytes, http2FrameBytesMax, this.sendWindow));
     const all = length === this.queuedBytes;
     if (length > 0 || (all && this.#end === 'data')) {
       const ends = all && this.#end === 'data';
       const { connection } = this;
       const w = connection.out();
-      w.reserve(frameHeaderBytes);
-      putFrameHeader(w.buf, w.pos, length, FrameType.data, ends ? Flag.endStream : 0, this.id);
-      w.pos += frameHeaderBytes;
+      w.reserve(http2FrameHeaderBytes);
+      writeFrameHeaderAt(w.buf, w.pos, length, Http2FrameType.data, ends ? Http2Flag.endStream : 0, this.id);
+      w.pos += http2FrameHeaderBytes;
       let left = length;
       while (left > 0) {
         const piece = this.#queue[this.#queueAt] as Uint8Array;
         const n = Math.min(left, piece.length);
         connection.writeBytes(n === piece.length ? piece : piece.subarray(0, n));
-        if (n === piece.length) this.#queue[this.#queueAt++] = emptyPiece;
+        if (n === piece.length) this.#queue[this.#queueAt++] = emptyChunk;
         else this.#queue[this.#queueAt] = piece.subarray(n);
         left -= n;
       }
@@ -485,12 +485,12 @@ export class Http2Stream implements CallCarrier {
    */
   #closeLocal(): void {
     if (this.remoteClosed) this.connection.removeStream(this);
-    else if (this.call?.inputComplete !== true) this.connection.resetStream(this, ErrorCode.noError);
+    else if (this.call?.inputComplete !== true) this.connection.resetStream(this, Http2ErrorCode.noError);
   }
 }
 
 const okStatus: Status = { code: 0, message: '' };
-const emptyPiece = new Uint8Array(0);
+const emptyChunk = new Uint8Array(0);
 /** The shared empty queue of all streams that never had to wait. Nothing may be added to it. */
 const noQueue: Uint8Array[] = [];
 

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseDuration } from '../../../src/base/duration.ts';
-import { envName, featureGates, flagTable } from '../../../src/server/config/flag-table.ts';
+import { flagEnvVarName, featureGates, serverFlagTable } from '../../../src/server/config/flag-table.ts';
 import { run, program, top } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
@@ -22,7 +22,7 @@ const alike = (a: string, b: string): boolean => a === b || (parseDuration(a) !=
 
 describe('flags of a member', () => {
   it.each(rows.filter((r) => r['program'] === 'etcd').map((r) => [(r['name'] ?? '').replace(/^--/, ''), r] as const))('%s', (name, row) => {
-    const flag = flagTable.find((f) => f.name === name);
+    const flag = serverFlagTable.find((f) => f.name === name);
     expect(flag).toBeDefined();
     if (flag === undefined) return;
     if (row['section'] === 'ignored') {
@@ -34,7 +34,7 @@ describe('flags of a member', () => {
       `${flag.value} for ${asGiven(row)}`,
     ).toBe(true);
     expect(flag.key ?? '').toBe(row['config_key']);
-    if (row['section'] !== 'meta') expect(envName(name)).toBe(row['env']);
+    if (row['section'] !== 'meta') expect(flagEnvVarName(name)).toBe(row['env']);
     if (flag.reason !== undefined) expect(reasons, 'refused without a reason').toContain(`\`--${name}\``);
   });
 

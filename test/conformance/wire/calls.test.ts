@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Maintenance, Watch } from '../../../src/api/gen/methods.ts';
 import { RpcError, type Status } from '../../../src/api/status.ts';
-import { fromLatin1, latin1, utf8 } from '../../../src/base/bytes.ts';
+import { latin1ToBytes, bytesToLatin1, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Channel, ClientStream } from '../../../src/wire/channel.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import { connect, TestServer, type ChannelKind } from './fixture.ts';
@@ -38,8 +38,8 @@ describe.each(channels)('%s channel', (kind) => {
   let server: TestServer;
   let channel: Channel;
   const local = kind === 'in-process';
-  const range = (key: string) => ({ key: utf8(key) });
-  const create = (key: string, watchId = 0) => ({ createRequest: { key: fromLatin1(key), watchId } });
+  const range = (key: string) => ({ key: utf8Bytes(key) });
+  const create = (key: string, watchId = 0) => ({ createRequest: { key: latin1ToBytes(key), watchId } });
 
   beforeEach(async () => {
     server = await TestServer.start();
@@ -55,7 +55,7 @@ describe.each(channels)('%s channel', (kind) => {
   it('answers unary calls', async () => {
     expect((await channel.unary(KV.range, range('abc'))).count).toBe(3);
     expect((await channel.unary(KV.range, range('later'))).count).toBe(5);
-    const put = await channel.unary(KV.put, { key: utf8('k'), value: new Uint8Array(300) });
+    const put = await channel.unary(KV.put, { key: utf8Bytes('k'), value: new Uint8Array(300) });
     expect(put.header).toEqual({ clusterId: 1n, memberId: 2n, revision: 300, raftTerm: 3 });
   });
 
@@ -110,7 +110,7 @@ describe.each(channels)('%s channel', (kind) => {
   });
 
   it.each([0, 1, 16_370, 16_384, 65_536, 1_000_000, 2_000_000])('carries requests of %i bytes', async (n) => {
-    const response = await channel.unary(KV.put, { key: utf8('k'), value: new Uint8Array(n).fill(1) });
+    const response = await channel.unary(KV.put, { key: utf8Bytes('k'), value: new Uint8Array(n).fill(1) });
     expect(response.header?.revision).toBe(n);
   });
 
@@ -127,7 +127,7 @@ describe.each(channels)('%s channel', (kind) => {
     const response = await channel.unary(KV.range, range('meta'), {
       metadata: { token: 'abc.1', 'x-bin': '\x00\xff\x80a', hasleader: 'true' },
     });
-    const seen = new Map(response.kvs.map((kv) => [latin1(kv.key), latin1(kv.value)]));
+    const seen = new Map(response.kvs.map((kv) => [bytesToLatin1(kv.key), bytesToLatin1(kv.value)]));
     expect(seen.get('token')).toBe('abc.1');
     expect(seen.get('hasleader')).toBe('true');
     expect(seen.get('x-bin')).toBe('\x00\xff\x80a');
@@ -285,7 +285,7 @@ describe.each(channels)('%s channel', (kind) => {
 
   it('refuses messages that are too large, on both sides', async () => {
     if (local) return;
-    const put = (n: number) => ({ key: utf8('k'), value: new Uint8Array(n) });
+    const put = (n: number) => ({ key: utf8Bytes('k'), value: new Uint8Array(n) });
     expect(await failure(channel.unary(KV.put, put(2_200_000)))).toEqual({
       code: 8,
       message: 'grpc: received message larger than max (2200008 vs. 2097152)',

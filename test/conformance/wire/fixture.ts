@@ -5,19 +5,19 @@ import { join } from 'node:path';
 import type { PutRequest, PutResponse, TxnRequest, TxnResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { KV, Lease, Maintenance, Watch } from '../../../src/api/gen/methods.ts';
 import { errors } from '../../../src/api/status.ts';
-import { fromLatin1, latin1, utf8, utf8Text } from '../../../src/base/bytes.ts';
+import { latin1ToBytes, bytesToLatin1, utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { HandlerTable, type StreamCall, type UnaryCall, type UnaryHandler } from '../../../src/wire/call.ts';
+import { GrpcHandlerTable, type StreamCall, type UnaryCall, type UnaryHandler } from '../../../src/wire/call.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import type { ChannelOptions, ChannelTls } from '../../../src/wire/channel-options.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
-import { type HttpHandler, type UpgradeHandler, readBody } from '../../../src/wire/http.ts';
+import { type HttpHandler, type UpgradeHandler, readRequestBody } from '../../../src/wire/http.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
-import { Listener, type ListenerTls } from '../../../src/wire/listener.ts';
+import { ClientListener, type ListenerTls } from '../../../src/wire/listener.ts';
 import type { ListenAddress } from '../../../src/wire/port.ts';
-import type { WireObserver } from '../../../src/wire/observer.ts';
+import type { GrpcCallObserver } from '../../../src/wire/observer.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 
 export const clock = new RealClock();
@@ -39,8 +39,8 @@ export interface Seen {
  * Put: answers the value's length as revision. Txn: without operations, its answer is short. RangeStream: key `n:COUNT:BYTES` sends so many messages with back-pressure. Watch: echoes each
  * create request's key as an event, `end` ends, `fail` fails. LeaseKeepAlive: pauses its input until the test resumes it.
  */
-export function handlers(seen: Seen): HandlerTable {
-  const table = new HandlerTable();
+export function handlers(seen: Seen): GrpcHandlerTable {
+  const table = new GrpcHandlerTable();
   table.addUnary(KV.range, (call) => {
     seen.calls.push(call as UnaryCall);
     const key = utf8Text(call.request.key);
@@ -57,7 +57,7 @@ export function handlers(seen: Seen): HandlerTable {
         return;
       case 'meta': {
         const kvs = [...call.metadata].flatMap(([name, values]) =>
-          values.map((v) => ({ ...kv(name), value: typeof v === 'string' ? fromLatin1(v) : v })),
+          values.map((v) => ({ ...kv(name), value: typeof v === 'string' ? latin1ToBytes(v) : v })),
         );
         call.reply({ header: undefined, kvs, more: false, count: kvs.length });
         return;
@@ -66,7 +66,7 @@ export function handlers(seen: Seen): HandlerTable {
         call.reply({ header: undefined, kvs: [{ ...kv('k'), value: new Uint8Array(Number(arg)).fill(120) }], more: false, count: 1 });
         return;
       case 'parts': {
-        const whole = KV.range.response.encode({ kvs: [{ key: utf8('k'), value: new Uint8Array(Number(arg)).fill(121) }], count: 1 });
+        const whole = KV.range.response.encode({ kvs: [{ key: utf8Bytes('k'), value: new Uint8Array(Number(arg)).fill(121) }], count: 1 });
         const cut = whole.length >> 1;
         call.replyEncoded([whole.subarray(0, cut), new Uint8Array(0), whole.subarray(cut)]);
         return;
@@ -76,7 +76,7 @@ export function handlers(seen: Seen): HandlerTable {
       case 'held':
       case 'broken':
       case 'replaced': {
-        const whole = KV.range.response.encode({ kvs: [{ key: utf8('k'), value: new Uint8Array(Number(arg)).fill(121) }], count: 1 });
+        const whole = KV.range.response.encode({ kvs: [{ key: utf8Bytes('k'), value: new Uint8Array(Number(arg)).fill(121) }], count: 1 });
         call.onCancel = () => seen.cancels.push(key);
         if (!call.replyBegin(whole.length)) return;
         let at = 0;
@@ -160,7 +160,7 @@ export function handlers(seen: Seen): HandlerTable {
     call.onMessage = (request) => {
       const create = request.createRequest;
       if (create === undefined) return;
-      const key = latin1(create.key);
+      const key = bytesToLatin1(create.key);
       if (key === 'end') call.end();
       else if (key === 'fail') call.fail({ code: 5, message: 'no such thing' });
       else if (key === 'throw') throw new TypeError('a bug');
@@ -190,7 +190,7 @@ export function handlers(seen: Seen): HandlerTable {
 }
 
 function kv(key: string) {
-  return { key: utf8(key), value: new Uint8Array(0), createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+  return { key: utf8Bytes(key), value: new Uint8Array(0), createRevision: 0, modRevision: 0, version: 0, lease: 0n };
 }
 
 export interface ServerOptions {
@@ -198,7 +198,7 @@ export interface ServerOptions {
   readonly tls?: ListenerTls;
   readonly unix?: boolean;
   readonly port?: number;
-  readonly observer?: WireObserver;
+  readonly observer?: GrpcCallObserver;
   readonly http?: HttpHandler;
   readonly upgrade?: UpgradeHandler;
 }
@@ -207,11 +207,11 @@ export class TestServer {
   readonly seen: Seen;
   readonly errors: unknown[];
   readonly grpc: GrpcServer;
-  readonly listener: Listener;
+  readonly listener: ClientListener;
   readonly secure: boolean;
   readonly #dir: string | undefined;
 
-  private constructor(seen: Seen, errors: unknown[], grpc: GrpcServer, listener: Listener, secure: boolean, dir: string | undefined) {
+  private constructor(seen: Seen, errors: unknown[], grpc: GrpcServer, listener: ClientListener, secure: boolean, dir: string | undefined) {
     this.seen = seen;
     this.errors = errors;
     this.grpc = grpc;
@@ -230,7 +230,7 @@ export class TestServer {
       observer: options.observer,
       onHandlerError: (error) => errors.push(error),
     });
-    const listener = new Listener({
+    const listener = new ClientListener({
       grpc,
       http: options.http ?? echoHttp,
       upgrade: options.upgrade,
@@ -284,7 +284,7 @@ const echoHttp: HttpHandler = (request, response) => {
     pump();
     return;
   }
-  readBody(request, 100_000, (body, aborted) => {
+  readRequestBody(request, 100_000, (body, aborted) => {
     if (aborted) return;
     if (body === undefined) {
       response.head(413, {});

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { Client } from '../../../src/client/client.ts';
 import type { Status } from '../../../src/api/status.ts';
-import { utf8, utf8Text } from '../../../src/base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
@@ -51,7 +51,7 @@ function readAll(address: string, open: typeof connectHttp2, pauseEvery: number)
         resolve({ keys, status });
       }, 5);
     };
-    stream.send({ key: utf8('k') });
+    stream.send({ key: utf8Bytes('k') });
     stream.halfClose();
   });
 }
@@ -59,7 +59,7 @@ function readAll(address: string, open: typeof connectHttp2, pauseEvery: number)
 const names = Array.from({ length: 12 }, (_, i) => `k${i}`);
 const body = Buffer.concat(
   names.map((key) =>
-    message(KV.rangeStream.response.encode({ rangeResponse: { kvs: [{ key: utf8(key), value: utf8('v'.repeat(50)) }] } })),
+    message(KV.rangeStream.response.encode({ rangeResponse: { kvs: [{ key: utf8Bytes(key), value: utf8Bytes('v'.repeat(50)) }] } })),
   ),
 );
 

@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { HpackDecoder, type HeaderEntry } from '../../../src/wire/h2/hpack-decoder.ts';
+import { HpackDecoder, type HpackEntry } from '../../../src/wire/h2/hpack-decoder.ts';
 import { H2Error } from '../../../src/wire/h2/frames.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';
@@ -258,7 +258,7 @@ describe('fuzz', () => {
       const valid = new RandomEncoder(r).encode(grpcFields(pick(r, paths), [['token', Buffer.from(r.bytes(30)).toString('hex')]]));
       const bytes = r.float() < 0.3 ? Buffer.from(r.bytes(r.u32() % 200)) : Buffer.from(valid);
       for (let n = r.u32() % 4; n > 0; n--) if (bytes.length > 0) bytes[r.u32() % bytes.length] = r.u32() & 255;
-      const out: HeaderEntry[] = [];
+      const out: HpackEntry[] = [];
       try {
         decoder.decode(bytes, 0, bytes.length, out);
       } catch (error) {

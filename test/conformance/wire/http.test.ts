@@ -9,7 +9,7 @@ import { connect as connectTls } from 'node:tls';
 import { generate } from 'selfsigned';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import { connect, TestServer, type ServerOptions } from './fixture.ts';
@@ -116,7 +116,7 @@ describe('a client port', () => {
     }
     // gRPC goes on beside it.
     const channel = connect('grpc-js', server);
-    expect((await channel.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     channel.close();
     session.destroy();
   });
@@ -211,7 +211,7 @@ describe('a client port', () => {
   it.each(['grpc-js', 'http2'] as const)('serves unix sockets to the %s channel', async (kind) => {
     await start({ unix: true });
     const channel = connect(kind, server);
-    expect((await channel.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     channel.close();
     // Calls name the last part of the path, as those of etcd's client.
     expect(server.seen.calls.at(-1)?.metadata.get(':authority')).toEqual([basename(server.listener.address)]);
@@ -224,19 +224,19 @@ describe('a client port', () => {
   it.each(['grpc-js', 'http2'] as const)('serves TLS to the %s channel', async (kind) => {
     await start({ tls: { options: { cert: ca.cert, key: ca.key } } });
     const trusting = connect(kind, server, { ca: Buffer.from(ca.cert) });
-    expect((await trusting.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
-    const big = await trusting.unary(KV.range, { key: utf8('big:3000000') });
+    expect((await trusting.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
+    const big = await trusting.unary(KV.range, { key: utf8Bytes('big:3000000') });
     expect(big.kvs[0]?.value.length).toBe(3_000_000);
     trusting.close();
     const careless = connect(kind, server, { insecureSkipVerify: true });
-    expect((await careless.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await careless.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     careless.close();
     const named = connect(kind, server, { ca: Buffer.from(ca.cert), serverName: 'localhost' });
-    expect((await named.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await named.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     named.close();
     for (const tls of [{}, { ca: Buffer.from(ca.cert), serverName: 'elsewhere' }]) {
       const wary = connect(kind, server, tls, { connectTimeoutMs: 200 });
-      await expect(wary.unary(KV.range, { key: utf8('abc') })).rejects.toMatchObject({ code: 14, unsent: true });
+      await expect(wary.unary(KV.range, { key: utf8Bytes('abc') })).rejects.toMatchObject({ code: 14, unsent: true });
       wary.close();
     }
   });
@@ -262,12 +262,12 @@ describe('a client port', () => {
       cert: Buffer.from(clientCert.cert),
       key: Buffer.from(clientCert.key),
     });
-    await channel.unary(KV.range, { key: utf8('abc') });
+    await channel.unary(KV.range, { key: utf8Bytes('abc') });
     expect(server.seen.calls[0]?.peer.commonName).toBe('alice');
     expect(server.seen.calls[0]?.peer.address).toMatch(/^127\.0\.0\.1:\d+$/);
     channel.close();
     const nameless = connect('http2', server, { ca: Buffer.from(ca.cert) }, { connectTimeoutMs: 200 });
-    await expect(nameless.unary(KV.range, { key: utf8('abc') })).rejects.toMatchObject({ code: 14 });
+    await expect(nameless.unary(KV.range, { key: utf8Bytes('abc') })).rejects.toMatchObject({ code: 14 });
     nameless.close();
   });
 
@@ -294,7 +294,7 @@ describe('a client port', () => {
     expect([subject, refreshed]).toEqual(['alice', 1]);
     refusal.text = 'revoked';
     const channel = connect('http2', server, { insecureSkipVerify: true }, { connectTimeoutMs: 200 });
-    await expect(channel.unary(KV.range, { key: utf8('abc') })).rejects.toMatchObject({ code: 14 });
+    await expect(channel.unary(KV.range, { key: utf8Bytes('abc') })).rejects.toMatchObject({ code: 14 });
     channel.close();
   });
 
@@ -325,20 +325,20 @@ describe('a client port', () => {
     await until(() => sockets.filter((s) => s.closed).length >= 30);
     await until(() => sockets.every((s) => s.closed), 4_000);
     const channel = connect('http2', server, { insecureSkipVerify: true });
-    expect((await channel.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     channel.close();
   });
 
   it.each([true, false])('keeps connections beyond the time of their handshake (unix: %s)', async (unix) => {
     await start({ unix, tls: { options: { cert: ca.cert, key: ca.key } }, limits: { handshakeMs: 250 } });
     const channel = connect('http2', server, { ca: Buffer.from(ca.cert) });
-    expect((await channel.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     const stream = channel.stream(Watch.watch);
     let ended = false;
     stream.onEnd = () => (ended = true);
     await sleep(600);
     expect(ended).toBe(false);
-    expect((await channel.unary(KV.range, { key: utf8('abc') })).count).toBe(3);
+    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     expect(server.listener.connections).toBe(1);
     channel.close();
   });

@@ -2,13 +2,13 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
-import type { WireObserver } from '../../../src/wire/observer.ts';
+import type { GrpcCallObserver } from '../../../src/wire/observer.ts';
 import { until } from '../../support/wait.mjs';
 import { clock, connect, handlers, newSeen, TestServer } from './fixture.ts';
 
-function recorder(): { observer: WireObserver; log: string[] } {
+function recorder(): { observer: GrpcCallObserver; log: string[] } {
   const log: string[] = [];
   return {
     log,
@@ -33,11 +33,11 @@ describe.each(['http2', 'in-process'] as const)('%s', (kind) => {
     const server = await TestServer.start({ observer });
     const channel =
       kind === 'in-process' ? new InProcessChannel({ table: handlers(newSeen()), clock, observer }) : connect('http2', server);
-    await channel.unary(KV.range, { key: utf8('abc') });
-    await channel.unary(KV.range, { key: utf8('fail:x') }).catch(() => {});
-    await channel.unary(KV.range, { key: utf8('parts:10') });
+    await channel.unary(KV.range, { key: utf8Bytes('abc') });
+    await channel.unary(KV.range, { key: utf8Bytes('fail:x') }).catch(() => {});
+    await channel.unary(KV.range, { key: utf8Bytes('parts:10') });
     const abort = new AbortController();
-    const pending = channel.unary(KV.range, { key: utf8('hang:x') }, { signal: abort.signal }).catch(() => {});
+    const pending = channel.unary(KV.range, { key: utf8Bytes('hang:x') }, { signal: abort.signal }).catch(() => {});
     await until(() => log.at(-1) === 'Range received 8');
     abort.abort();
     await pending;
@@ -49,8 +49,8 @@ describe.each(['http2', 'in-process'] as const)('%s', (kind) => {
       ...['Range started', 'Range received 8', 'Range handled 1'],
     ]);
     const stream = channel.stream(Watch.watch);
-    stream.send({ createRequest: { key: utf8('a') } });
-    stream.send({ createRequest: { key: utf8('end') } });
+    stream.send({ createRequest: { key: utf8Bytes('a') } });
+    stream.send({ createRequest: { key: utf8Bytes('end') } });
     await until(() => log.at(-1) === 'Watch handled 0');
     expect(log).toEqual(['Watch started', 'Watch received 5', 'Watch sent 5', 'Watch received 7', 'Watch handled 0']);
     channel.close();

@@ -1,7 +1,7 @@
 // HTTP/2 by hand: frames out, frames in, and a socket that exists in memory only.
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
-import { huffman } from '../../../src/wire/h2/hpack-tables.ts';
+import { hpackHuffmanCode } from '../../../src/wire/h2/hpack-tables.ts';
 
 export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
@@ -65,8 +65,8 @@ export function huffmanEncode(text: string): Buffer {
   let count = 0;
   for (let i = 0; i < text.length; i++) {
     const byte = text.charCodeAt(i) & 255;
-    const code = huffman.codes[byte] as number;
-    for (let left = huffman.lengths[byte] as number; left > 0;) {
+    const code = hpackHuffmanCode.codes[byte] as number;
+    for (let left = hpackHuffmanCode.lengths[byte] as number; left > 0;) {
       const n = Math.min(left, 8 - count);
       bits = (bits << n) | ((code >>> (left - n)) & ((1 << n) - 1));
       count += n;

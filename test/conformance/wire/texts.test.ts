@@ -3,7 +3,7 @@ import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
-import { decodeMessage } from '../../../src/wire/grpc-text.ts';
+import { decodeGrpcMessageHeader } from '../../../src/wire/grpc-text.ts';
 import { until } from '../../support/wait.mjs';
 import { TestServer } from './fixture.ts';
 
@@ -249,7 +249,7 @@ describe('a gRPC server', () => {
       const answer: Answer = { http: 0, head: {}, code: -1, message: '', body: Buffer.alloc(0) };
       const note = (h: Record<string, unknown>): void => {
         if (h['grpc-status'] !== undefined) answer.code = Number(h['grpc-status']);
-        if (h['grpc-message'] !== undefined) answer.message = decodeMessage(String(h['grpc-message']));
+        if (h['grpc-message'] !== undefined) answer.message = decodeGrpcMessageHeader(String(h['grpc-message']));
       };
       stream.on('response', (h) => {
         answer.http = h[':status'] ?? 0;

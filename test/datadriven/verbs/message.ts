@@ -1,6 +1,6 @@
 // message N type=MsgX|number from=N [to=N] [term=N] [index=N] [log-term=N] [commit=N] [entries=(index@term …)] [reject=yes] [hint=N] [snapshot=index@term]
 //   [context=text] [voters=(…)]: hands a made-up message to member N.
-import { newMessage } from '../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../src/raft/message.ts';
 import { MessageType } from '../../../src/raft/types.ts';
 import { ids, numbers, type Stage } from '../stage.ts';
 import type { Command } from '../transcript.ts';
@@ -8,7 +8,7 @@ import type { Command } from '../transcript.ts';
 export function message(stage: Stage, { words, options }: Command): void {
   const type = options.get('type') ?? '';
   const number = (key: string): number => Number(options.get(key) ?? 0);
-  const m = newMessage(MessageType[type as keyof typeof MessageType] ?? Number(type), BigInt(options.get('to') ?? words[0] ?? 0));
+  const m = newRaftMessage(MessageType[type as keyof typeof MessageType] ?? Number(type), BigInt(options.get('to') ?? words[0] ?? 0));
   m.from = BigInt(options.get('from') ?? 0);
   m.term = number('term');
   m.index = number('index');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadRoot } from '../../../scripts/generate-api.mjs';
 import { enumValues, messageFields, type FieldRow } from '../../../src/api/gen/schema.ts';
-import { DecodeError, type Codec } from '../../../src/api/proto-io.ts';
+import { ProtoDecodeError, type ProtoCodec } from '../../../src/api/proto-io.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import * as authpb from '../../../src/api/gen/authpb.ts';
 import * as etcdserverpb from '../../../src/api/gen/etcdserverpb.ts';
@@ -21,7 +21,7 @@ import * as walpb from '../../../src/api/gen/walpb.ts';
 type AnyMessage = Record<string, {} | undefined>;
 const codecs = [authpb, etcdserverpb, leasepb, membershippb, mvccpb, raftpb, snappb, v3electionpb, v3lockpb, walpb]
   .flatMap((m) => Object.values(m) as unknown[])
-  .filter((v): v is Codec<AnyMessage> => typeof v === 'object' && v !== null && 'typeName' in v);
+  .filter((v): v is ProtoCodec<AnyMessage> => typeof v === 'object' && v !== null && 'typeName' in v);
 const byName = new Map(codecs.map((c) => [c.typeName, c]));
 const root = loadRoot();
 
@@ -151,7 +151,7 @@ describe('generated codecs', () => {
       try {
         codec.decode(random.u32() % 2 === 0 ? bytes : bytes.subarray(0, random.u32() % bytes.length));
       } catch (error) {
-        expect(error).toBeInstanceOf(DecodeError);
+        expect(error).toBeInstanceOf(ProtoDecodeError);
         refused++;
       }
     }
@@ -174,6 +174,6 @@ describe('generated codecs', () => {
       return Buffer.concat([w.subarray(0, n), b]);
     };
     for (let i = 0; i < 2000; i++) body = wrap(0x12, wrap(0x22, body));
-    expect(() => etcdserverpb.TxnRequest.decode(body)).toThrow(DecodeError);
+    expect(() => etcdserverpb.TxnRequest.decode(body)).toThrow(ProtoDecodeError);
   });
 });

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { alternativeNames, nameFault, standsFor, TrustedCertificates, type ChainUsage } from '../../../src/base/certificate-chain.ts';
+import { parseSubjectAltNames, hostnameMismatchText, isCertValidForHost, TrustedCertificates, type CertificateUsage } from '../../../src/base/certificate-chain.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 
@@ -19,7 +19,7 @@ const usage = 'x509: certificate specifies an incompatible key usage';
 function fault(
   pair: Pair,
   trusted: readonly Authority[],
-  how: { readonly sent?: readonly Authority[]; readonly usage?: ChainUsage; readonly nowMs?: number } = {},
+  how: { readonly sent?: readonly Authority[]; readonly usage?: CertificateUsage; readonly nowMs?: number } = {},
 ): string | undefined {
   const pool = new TrustedCertificates(trusted.map((a) => read(a.ca)));
   const sent = (how.sent ?? []).map((a) => read(a.ca));
@@ -104,21 +104,21 @@ describe('the use of a certificate', () => {
 
 describe('names', () => {
   it('are told apart', () => {
-    expect(alternativeNames('DNS:a, IP Address:1.2.3.4, URI:x, DNS:*.b, DNS:"c, IP Address:6.6.6.6"')).toEqual({
+    expect(parseSubjectAltNames('DNS:a, IP Address:1.2.3.4, URI:x, DNS:*.b, DNS:"c, IP Address:6.6.6.6"')).toEqual({
       addresses: ['1.2.3.4'],
       hosts: ['a', '*.b', 'c, IP Address:6.6.6.6'],
     });
-    expect(alternativeNames(undefined)).toEqual({ addresses: [], hosts: [] });
+    expect(parseSubjectAltNames(undefined)).toEqual({ addresses: [], hosts: [] });
   });
 
   it('are alternative names', () => {
     const address = { name: '127.0.0.1', isAddress: true };
     const host = { name: 'old', isAddress: false };
     const old = read(root.issue('old').cert);
-    expect(standsFor(read(leaf.cert), address)).toBe(true);
-    for (const h of [address, host]) expect(standsFor(old, h)).toBe(false);
-    expect(nameFault(old, host)).toBe('x509: certificate relies on legacy Common Name field, use SANs instead');
-    expect(nameFault(old, address)).toBe("x509: cannot validate certificate for 127.0.0.1 because it doesn't contain any IP SANs");
-    expect(nameFault(read(leaf.cert), { ...address, name: '::1' })).toBe('x509: certificate is valid for 127.0.0.1, not ::1');
+    expect(isCertValidForHost(read(leaf.cert), address)).toBe(true);
+    for (const h of [address, host]) expect(isCertValidForHost(old, h)).toBe(false);
+    expect(hostnameMismatchText(old, host)).toBe('x509: certificate relies on legacy Common Name field, use SANs instead');
+    expect(hostnameMismatchText(old, address)).toBe("x509: cannot validate certificate for 127.0.0.1 because it doesn't contain any IP SANs");
+    expect(hostnameMismatchText(read(leaf.cert), { ...address, name: '::1' })).toBe('x509: certificate is valid for 127.0.0.1, not ::1');
   });
 });

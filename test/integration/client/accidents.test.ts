@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { Lock } from '../../../src/api/gen/methods.ts';
 import { errors } from '../../../src/api/status.ts';
 import { Client } from '../../../src/client/client.ts';
-import { unreached } from '../../../src/client/errors.ts';
+import { unreachableError } from '../../../src/client/errors.ts';
 import { Election, listService, Mutex, op, registerService, Session, Topic, watchService, withLock } from '../../../src/client/index.ts';
-import { PassLayer } from '../../../src/client/layer.ts';
+import { PassThroughLayer } from '../../../src/client/layer.ts';
 import { memberForEach } from '../../support/own-member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -74,10 +74,10 @@ it('a registration that was deleted is written again, until it is closed', async
 
 describe('an outage', () => {
   /** Fails the next calls as a connection does that has reached no member. */
-  class Outage extends PassLayer {
+  class Outage extends PassThroughLayer {
     failures = 0;
-    override call: PassLayer['call'] = (method, request, options) =>
-      this.failures-- > 0 ? Promise.reject(unreached(this.endpoints, 0, errors.noLeader)) : this.below.call(method, request, options);
+    override call: PassThroughLayer['call'] = (method, request, options) =>
+      this.failures-- > 0 ? Promise.reject(unreachableError(this.endpoints, 0, errors.noLeader)) : this.below.call(method, request, options);
   }
 
   it('that ends the session of a waiting withLock makes it queue again', async () => {

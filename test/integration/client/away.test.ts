@@ -2,14 +2,14 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Election, Mutex, observe, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
-import { PassLayer } from '../../../src/client/layer.ts';
-import { isWrite } from '../../../src/client/retry.ts';
+import { PassThroughLayer } from '../../../src/client/layer.ts';
+import { isWriteRequest } from '../../../src/client/retry.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Calls fail while `away`; renewals and watches go on, as when only the leader is away. */
-class Line extends PassLayer {
+class Line extends PassThroughLayer {
   away = false;
   status: Status = errors.noLeader;
   /** The next write goes to a member that hangs, and is carried out when the test calls this. */
@@ -17,9 +17,9 @@ class Line extends PassLayer {
   hangs = false;
   /** No call is answered. */
   silent = false;
-  override call: PassLayer['call'] = (method, request, options) => {
+  override call: PassThroughLayer['call'] = (method, request, options) => {
     if (this.away) return Promise.reject(new RpcError(this.status));
-    if (!this.silent && !(this.hangs && isWrite(method, request))) return this.below.call(method, request, options);
+    if (!this.silent && !(this.hangs && isWriteRequest(method, request))) return this.below.call(method, request, options);
     this.hangs = false;
     this.late = () => this.below.call(method, request);
     return new Promise((_, reject) => {

@@ -7,7 +7,7 @@ import type { EtcdError } from '../../../src/client/errors.ts';
 import { Election, observe } from '../../../src/client/election.ts';
 import { Mutex } from '../../../src/client/mutex.ts';
 import { Session } from '../../../src/client/session.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
@@ -58,7 +58,7 @@ describe.each([
       'a call that waits',
       async (client, session, after) => {
         const gone = new AbortController();
-        const call = client.call(rpc.Lock.lock, { name: utf8('taken'), lease: session.lease }, { signal: gone.signal });
+        const call = client.call(rpc.Lock.lock, { name: utf8Bytes('taken'), lease: session.lease }, { signal: gone.signal });
         await turns(after);
         gone.abort();
         await expect(call).rejects.toThrow('context canceled');
@@ -76,7 +76,7 @@ describe.each([
     [
       'an observer',
       async (client, _s, after) => {
-        const leaders = observe(client, utf8('nobody/'));
+        const leaders = observe(client, utf8Bytes('nobody/'));
         const first = leaders.next();
         await turns(after);
         await leaders.return();

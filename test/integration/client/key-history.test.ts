@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client, rpc } from '../../../src/client/index.ts';
-import { type HistoryOptions, keyHistory } from '../../../src/client/key-history.ts';
+import { type KeyHistoryOptions, readKeyHistory } from '../../../src/client/key-history.ts';
 import { ScriptLayer } from '../../unit/client/script-layer.ts';
 import { memberForAll } from '../../support/own-member.ts';
 
@@ -20,8 +20,8 @@ memberForAll(async (member) => {
   await client.put(key, 'new');
 });
 
-async function history(options: Partial<HistoryOptions> = {}): Promise<unknown[]> {
-  const { changes, compacted, more } = await keyHistory(client, key, { timeoutMs: 5000, ...options });
+async function history(options: Partial<KeyHistoryOptions> = {}): Promise<unknown[]> {
+  const { changes, compacted, more } = await readKeyHistory(client, key, { timeoutMs: 5000, ...options });
   return [
     changes.map((c) => `${c.kv.modRevision} ${c.deleted ? 'deleted' : Buffer.from(c.kv.value).toString()}`).join(', '),
     compacted,
@@ -69,7 +69,7 @@ it('is whole for a key with more changes than a watch sends at once', async () =
     await client.put(often, String(i));
     await client.delete(often);
   }
-  const { changes, more } = await keyHistory(client, often, { timeoutMs: 5000 });
+  const { changes, more } = await readKeyHistory(client, often, { timeoutMs: 5000 });
   expect([changes.length, more, String(changes.at(-2)?.kv.value)]).toEqual([2400, false, '1199']);
 });
 
@@ -77,7 +77,7 @@ it('holds nothing of messages whose values are too long', async () => {
   const long = Buffer.from('long');
   const size = 1_000_000;
   for (const letter of 'ab') await client.put(long, letter.repeat(size));
-  const { changes } = await keyHistory(client, long, { timeoutMs: 5000, valueBytesMax: 1000 });
+  const { changes } = await readKeyHistory(client, long, { timeoutMs: 5000, valueBytesMax: 1000 });
   expect(changes.map(({ omitted }) => omitted)).toEqual([size, size]);
   for (const { kv } of changes) expect(kv.key.buffer.byteLength + kv.value.buffer.byteLength).toBeLessThan(size);
 });
@@ -86,7 +86,7 @@ it('ends with the last write of a key that is there, also where nobody answers p
   const script = new ScriptLayer<WatchRequest, WatchResponse>();
   const kv = { key, modRevision: 5 };
   script.answers.push({ header: { revision: 20 }, kvs: [kv] });
-  const history = keyHistory(new Client(script.layer), key, { timeoutMs: 5000 });
+  const history = readKeyHistory(new Client(script.layer), key, { timeoutMs: 5000 });
   await vi.waitFor(() => expect(script.last.sent.length).toBe(1));
   script.last.answer(WatchResponse.decode(WatchResponse.encode({ created: true })));
   script.last.answer(WatchResponse.decode(WatchResponse.encode({ header: { revision: 20 }, events: [{ kv }] })));

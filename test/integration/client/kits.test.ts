@@ -5,7 +5,7 @@ import { utf8Text } from '../../../src/base/bytes.ts';
 import { Client, compare, op } from '../../../src/client/client.ts';
 import { Mutex } from '../../../src/client/mutex.ts';
 import { Session } from '../../../src/client/session.ts';
-import { type CallLayer, PassLayer } from '../../../src/client/layer.ts';
+import { type CallLayer, PassThroughLayer } from '../../../src/client/layer.ts';
 import { withLeasing } from '../../../src/client/leasing.ts';
 import { Syncer } from '../../../src/client/mirror.ts';
 import { withNamespace } from '../../../src/client/namespace.ts';
@@ -190,7 +190,7 @@ describe('leasing', () => {
   });
 
   it('a read ends in its own time while no member answers', async () => {
-    class Silent extends PassLayer {
+    class Silent extends PassThroughLayer {
       override call = (): Promise<never> => new Promise(() => undefined);
     }
     const client = withLeasing(new Client(new Silent(member.client.connection)), 'leases/');
@@ -264,7 +264,7 @@ describe('mirror', () => {
 /** The same client, with the names of its calls. */
 function counter(client: Client): { counting: Client; calls: () => number; seen: string[] } {
   const seen: string[] = [];
-  class Counting extends PassLayer {
+  class Counting extends PassThroughLayer {
     override call: CallLayer['call'] = (method, request, options) => {
       seen.push(method.name);
       return this.below.call(method, request, options);

@@ -1,6 +1,6 @@
 // Keys whose reads are answered here: always what the members would say, for as long as nobody else writes them.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { type CallLayer, PassLayer } from '../../../src/client/layer.ts';
+import { type CallLayer, PassThroughLayer } from '../../../src/client/layer.ts';
 import { Client, compare, op, prefixEnd, withLeasing } from '../../../src/client/index.ts';
 import type { LeaseKeepAliveResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import * as rpc from '../../../src/api/gen/methods.ts';
@@ -10,7 +10,7 @@ import { memberForAll } from '../../support/own-member.ts';
 import { until } from '../../support/wait.mjs';
 
 /** What goes to the members; a test may hold a call up before it is sent, or its answer. */
-class Spy extends PassLayer {
+class Spy extends PassThroughLayer {
   readonly calls: string[] = [];
   /** The streams on which the session is renewed, and keys that are owned are watched. */
   renewals: ClientStream<unknown, LeaseKeepAliveResponse> | undefined;

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
-import { membersNow, membersOf } from '../../../src/client/members-of.ts';
-import { whoIsThere } from '../../../src/client/who-is-there.ts';
+import { refetchMembersIfPartitioned, fetchMemberList } from '../../../src/client/members-of.ts';
+import { checkCluster } from '../../../src/client/who-is-there.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { ScriptedMember } from '../commands/scripted-member.ts';
 
@@ -14,7 +14,7 @@ beforeEach(async () => {
   second.on(Cluster.memberList, () => ({ header: { clusterId: 7n }, members: [{ ID: 2n, name: 'm2' }] }));
 });
 afterEach(async () => void (await Promise.all([first.close(), second.close()])));
-const list = (): ReturnType<typeof membersOf> => membersOf({ connect: connectHttp2, endpoints: [first.endpoint, second.endpoint] }, 20_000);
+const list = (): ReturnType<typeof fetchMemberList> => fetchMemberList({ connect: connectHttp2, endpoints: [first.endpoint, second.endpoint] }, 20_000);
 
 it('the next one, when the first holds the call', async () => {
   first.hold(Cluster.memberList);
@@ -45,7 +45,7 @@ it('those that know a leader are asked again, when another one is cut off', asyn
   });
   const now = async (leader: bigint, clusterId = 7n) => {
     const visits = [visit(first.endpoint, leader), visit(second.endpoint, 2n)];
-    return (await membersNow({ connect: connectHttp2, endpoints: [first.endpoint] }, clusterId, visits, 20_000))?.members.map(
+    return (await refetchMembersIfPartitioned({ connect: connectHttp2, endpoints: [first.endpoint] }, clusterId, visits, 20_000))?.members.map(
       (m) => m.name,
     );
   };
@@ -57,5 +57,5 @@ it('those that know a leader are asked again, when another one is cut off', asyn
 
 it('a gRPC proxy, which lists itself: nobody can tell who is there', async () => {
   first.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [first.url] }] }));
-  await expect(whoIsThere({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toThrow('a gRPC proxy answers');
+  await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toThrow('a gRPC proxy answers');
 });

@@ -7,7 +7,7 @@ import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Maintenance } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
-import { hasAddress, lookByHttp, type Visit, visit } from '../../../src/client/visit.ts';
+import { isHostResolvable, probeHttp, type EndpointProbe, probeEndpoint } from '../../../src/client/visit.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
@@ -36,8 +36,8 @@ async function listening(server: Server | HttpServer): Promise<string> {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
-const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 3000): Promise<Visit> =>
-  visit(endpoint, true, { client: { endpoints: [endpoint], connect: connectHttp2, ...client }, lookMs, lookup: () => Promise.resolve() });
+const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 3000): Promise<EndpointProbe> =>
+  probeEndpoint(endpoint, true, { client: { endpoints: [endpoint], connect: connectHttp2, ...client }, lookMs, lookup: () => Promise.resolve() });
 const files = ({ cert, key }: Pair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
 
 describe('an endpoint that serves', () => {
@@ -160,7 +160,7 @@ describe('a clock', () => {
       }),
     );
     const target = { text: endpoint, address: endpoint, secure: false, unix: false };
-    const { clockAheadMs = NaN, code } = await lookByHttp(target, '/', {
+    const { clockAheadMs = NaN, code } = await probeHttp(target, '/', {
       client: { endpoints: [endpoint] },
       lookMs: 3000,
     });
@@ -179,12 +179,12 @@ describe('a name', () => {
     ['that the resolver fails at', failing('ESERVFAIL'), true],
     ['that the resolver is silent of', () => new Promise(() => undefined), true],
   ])('%s', async (_what, lookup, has) => {
-    expect(await hasAddress('name', { client: { endpoints: [] }, lookMs: 50, lookup })).toBe(has);
+    expect(await isHostResolvable('name', { client: { endpoints: [] }, lookMs: 50, lookup })).toBe(has);
   });
 
   it('without an address is not called', async () => {
     const client = { endpoints: [], connect: connectHttp2 };
-    const seen = await visit('gone.test:1', false, { client, lookMs: 3000, lookup: failing('ENOTFOUND') });
+    const seen = await probeEndpoint('gone.test:1', false, { client, lookMs: 3000, lookup: failing('ENOTFOUND') });
     expect(seen).toEqual({
       endpoint: 'gone.test:1',
       address: 'http://gone.test:1',

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { whoIsThere } from '../../../src/client/who-is-there.ts';
+import { checkCluster } from '../../../src/client/who-is-there.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 
 async function mute(sockets: Socket[]): Promise<{ readonly server: Server; readonly url: string }> {
@@ -17,7 +17,7 @@ it('the peer URL of a member is tried while its client URL is still silent', asy
   const members = [{ ID: 1n, name: 'm1', peerURLs: [peer.url], clientURLs: [client.url], isLearner: false }];
   const tried = once(peer.server, 'connection');
   // It would wait for a minute.
-  const found = whoIsThere({ connect: connectHttp2, endpoints: [client.url] }, { members, timeoutMs: 60_000 });
+  const found = checkCluster({ connect: connectHttp2, endpoints: [client.url] }, { members, timeoutMs: 60_000 });
   await tried;
   client.server.close();
   for (const socket of sockets) socket.destroy();

@@ -1,11 +1,11 @@
 // On a protected cluster, with nobody to ask, no command changes members, users, roles or versions, or drops history or leases: the examples of every
-// command are run, so that a new command that forgets `guardFlags` or `mayProceed` fails here.
+// command are run, so that a new command that forgets `confirmationFlags` or `mayProceed` fails here.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CommandSpec } from '../../../src/commands/cli/spec.ts';
-import { root } from '../../../src/commands/client-commands.ts';
+import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { Desk } from '../../support/command-line.ts';
 import { freePorts } from '../../support/member.ts';
 import { onlyOwnSockets, type OwnSockets } from '../../support/own-sockets.ts';
@@ -47,7 +47,7 @@ function commandsOf(spec: CommandSpec, path: readonly string[] = []): Found[] {
   const own = spec.run === undefined || path.length === 0 ? [] : [{ path: path.join(' '), spec }];
   return [...own, ...(spec.commands ?? []).flatMap((c) => commandsOf(c, [...path, c.name]))];
 }
-const commands = commandsOf(root);
+const commands = commandsOf(clientRootCommand);
 
 /** The words of an example up to a pipe or a redirection; its addresses are exchanged for one where nobody listens. */
 const wordsOf = (command: string): string[] =>

@@ -1,12 +1,12 @@
 /** A member whose answers a test gives and may change at any time: gRPC and HTTP on one port of 127.0.0.1. */
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Backup, History } from '../../../src/api/gen/tsetcdpb.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Code, type Status } from '../../../src/api/status.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { HandlerTable, type StreamCall } from '../../../src/wire/call.ts';
+import { GrpcHandlerTable, type StreamCall } from '../../../src/wire/call.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { Listener, type ListenerOptions } from '../../../src/wire/listener.ts';
+import { ClientListener, type ClientListenerOptions } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 
 const methods = [KV, Watch, Lease, Cluster, Maintenance, Auth, Backup, History].flatMap((service) => Object.values(service) as MethodDef[]);
@@ -20,11 +20,11 @@ export class ScriptedMember {
   readonly #answers = new Map<string, (request: unknown) => Uint8Array>();
   readonly #held = new Set<string>();
   readonly #streams = new Map<string, (call: StreamCall) => void>();
-  #listener: Listener | undefined;
+  #listener: ClientListener | undefined;
 
-  static async start(options: Partial<Pick<ListenerOptions, 'tls' | 'grpcOnly'>> = {}): Promise<ScriptedMember> {
+  static async start(options: Partial<Pick<ClientListenerOptions, 'tls' | 'grpcOnly'>> = {}): Promise<ScriptedMember> {
     const member = new ScriptedMember();
-    const listener = new Listener({
+    const listener = new ClientListener({
       ...options,
       grpc: new GrpcServer({ table: member.#table(), limits: defaultWireLimits, clock: new RealClock() }),
       http: ({ path }, response) => {
@@ -39,8 +39,8 @@ export class ScriptedMember {
     return member;
   }
 
-  #table(): HandlerTable {
-    const table = new HandlerTable();
+  #table(): GrpcHandlerTable {
+    const table = new GrpcHandlerTable();
     for (const method of methods)
       if (method.requestStream || method.responseStream)
         table.addStream(method, (call) => {
@@ -69,7 +69,7 @@ export class ScriptedMember {
   }
 
   /** Answers a method from now on; an `RpcError` that is thrown refuses the call. */
-  on<Req, Res>(method: MethodDef<Req, Res>, answer: (request: Req) => Init<Res>): this {
+  on<Req, Res>(method: MethodDef<Req, Res>, answer: (request: Req) => MessageInit<Res>): this {
     this.#answers.set(method.path, (request) => method.response.encode(answer(request as Req)));
     return this;
   }
@@ -83,7 +83,7 @@ export class ScriptedMember {
   /** Answers a method that streams with these messages, and then with an end: OK unless another one is given. */
   onStream<Req, Res>(
     method: MethodDef<Req, Res>,
-    answer: (request: Req) => { readonly messages: readonly Init<Res>[]; readonly end?: Status },
+    answer: (request: Req) => { readonly messages: readonly MessageInit<Res>[]; readonly end?: Status },
   ): this {
     this.#streams.set(method.path, (call) => {
       call.onMessage = (request) => {

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type CommandSpec, type FlagSpec, withoutTsetcdOnly } from '../../../src/commands/cli/spec.ts';
 import { globalFlags } from '../../../src/commands/cli/globals.ts';
-import { root } from '../../../src/commands/client-commands.ts';
+import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { runProgram } from '../../../src/commands/frequent.ts';
-import { frequentRoot } from '../../../src/commands/frequent-commands.ts';
-import { pages } from '../../../src/commands/man.ts';
-import { utilFlags, utilRoot } from '../../../src/commands/util-commands.ts';
-import { serverVersion } from '../../../src/base/version.ts';
+import { frequentRootCommand } from '../../../src/commands/frequent-commands.ts';
+import { renderManPages } from '../../../src/commands/man.ts';
+import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
+import { etcdServerVersion } from '../../../src/base/version.ts';
 import { commandLine } from '../../support/command-line.ts';
 import { top } from '../../support/member.ts';
 import { written } from '../../unit/commands/written.ts';
@@ -28,7 +28,7 @@ function linesOf(spec: CommandSpec, name = '', above: readonly FlagSpec[] = []):
 
 describe('under the names of etcd', () => {
   it('etcdctl has the commands and flags that it has', () => {
-    expect(linesOf(withoutTsetcdOnly(root)).sort()).toEqual(
+    expect(linesOf(withoutTsetcdOnly(clientRootCommand)).sort()).toEqual(
       [
         'alarm disarm',
         'alarm list',
@@ -87,7 +87,7 @@ describe('under the names of etcd', () => {
   });
 
   it('etcdutl as well', () => {
-    expect(linesOf(withoutTsetcdOnly(utilRoot)).sort()).toEqual(
+    expect(linesOf(withoutTsetcdOnly(etcdutlRootCommand)).sort()).toEqual(
       [
         'completion',
         'defrag data-dir',
@@ -99,7 +99,7 @@ describe('under the names of etcd', () => {
         'version',
       ].sort(),
     );
-    expect(utilFlags.map((f) => f.name)).toEqual(['timeout', 'write-out']);
+    expect(etcdutlGlobalFlags.map((f) => f.name)).toEqual(['timeout', 'write-out']);
   });
 
   it('the flags of every command have the defaults of etcdctl', () => {
@@ -118,7 +118,7 @@ describe('under the names of etcd', () => {
   it('a lock and a lease take seconds alone, and our own program takes times', () => {
     const typeOf = (of: CommandSpec): string | undefined =>
       of.commands?.find((c) => c.name === 'lock')?.flags?.find((f) => f.name === 'ttl')?.type;
-    expect([typeOf(withoutTsetcdOnly(root)), typeOf(root)]).toEqual(['int', 'seconds']);
+    expect([typeOf(withoutTsetcdOnly(clientRootCommand)), typeOf(clientRootCommand)]).toEqual(['int', 'seconds']);
   });
 });
 
@@ -126,13 +126,13 @@ describe('manual pages', () => {
   it('say what stands in the folder of them', () => {
     const dir = join(top, 'man');
     const there = new Map(readdirSync(dir).map((name) => [name, readFileSync(join(dir, name), 'utf8')]));
-    const made = pages();
+    const made = renderManPages();
     expect([...made.keys()].sort()).toEqual([...there.keys()].sort());
     for (const [name, text] of made) expect(text, name).toBe(there.get(name));
   });
 
   it('are printed one by one, and written together', async () => {
-    const made = pages();
+    const made = renderManPages();
     expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({ code: 0, stdout: made.get('tsetcd-lease-grant.1') });
     expect((await commandLine(['man'])).stdout).toBe(made.get('tsetcd.1'));
     expect(await commandLine(['man', 'no', 'such'])).toMatchObject({ code: 128, stderr: 'Error: no manual page of "no such"\n' });
@@ -251,7 +251,7 @@ describe('other faces', () => {
       [['util', 'version'], 'tsetcd', 'tsetcd'],
       [['version'], 'etcdutl', 'etcdutl'],
     ] as const)
-      expect((await commandLine(words, { program })).stdout).toBe(`${name} version: ${serverVersion}\nAPI version: 3.7\n`);
+      expect((await commandLine(words, { program })).stdout).toBe(`${name} version: ${etcdServerVersion}\nAPI version: 3.7\n`);
     for (const flag of ['-V', '-v', '--version'])
       expect((await commandLine([flag])).stdout).toMatch(
         /^tsetcd version: 3\.7\.\d+\nAPI version: 3\.7\nRelease: tsetcd \S+ \(etcd 3\.7\.\d+\)\n$/,
@@ -280,7 +280,7 @@ describe('other faces', () => {
 
 describe('the frequent commands alone', () => {
   it('are those of the whole tool', async () => {
-    expect(frequentRoot.commands?.map((c) => [c.name, root.commands?.includes(c)])).toEqual(
+    expect(frequentRootCommand.commands?.map((c) => [c.name, clientRootCommand.commands?.includes(c)])).toEqual(
       ['del', 'get', 'lease', 'put', 'txn', 'watch'].map((name) => [name, true]),
     );
     const said = written();

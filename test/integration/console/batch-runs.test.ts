@@ -1,17 +1,17 @@
 // Changes of the same keys that are asked for at the same time, in several tabs or behind a dead connection.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, type MethodDef } from '../../../src/api/gen/methods.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { type Client, op } from '../../../src/client/client.ts';
-import { type BatchRun, BatchRuns } from '../../../src/console/batch-runs.ts';
-import type { Ask, Batch, BatchLine, BatchPlan } from '../../../src/console/protocol.ts';
+import { type BatchRun, BatchRunScheduler } from '../../../src/console/batch-runs.ts';
+import type { ConsoleParams, KeyBatchOperation, BatchProgressMessage, BatchPlan } from '../../../src/console/protocol.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import type { CallOptions } from '../../../src/wire/channel.ts';
 import { visit, type Visitor } from './visitor.ts';
 
 const keys = 1_000;
 const ranges = [{ start: 'd/', end: 'd0' }];
-const deletion: Batch = { what: 'delete', ranges };
+const deletion: KeyBatchOperation = { what: 'delete', ranges };
 
 let visitor: Visitor;
 beforeAll(async () => {
@@ -42,7 +42,7 @@ class SlowCluster {
     let reached = (): void => undefined;
     this.isReached = new Promise((resolve) => (reached = resolve));
     let transactions = 0;
-    const call = async <Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> => {
+    const call = async <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> => {
       if (method.path === KV.txn.path && ++transactions >= first) {
         reached();
         await goesOn;
@@ -54,12 +54,12 @@ class SlowCluster {
   }
 
   /** Resolves to all lines. The last one is an error if the change was refused or stopped. */
-  async carryOut(ask: Ask<'carryOut'>): Promise<readonly (Partial<BatchLine> & { readonly error?: string })[]> {
+  async carryOut(ask: ConsoleParams<'carryOut'>): Promise<readonly (Partial<BatchProgressMessage> & { readonly error?: string })[]> {
     const { text } = await visitor.post('carryOut', ask, { authorization: this.authorization });
     return text
       .trim()
       .split('\n')
-      .map((line) => JSON.parse(line) as Partial<BatchLine>);
+      .map((line) => JSON.parse(line) as Partial<BatchProgressMessage>);
   }
 }
 
@@ -115,7 +115,7 @@ describe('a deletion', () => {
     expect(done).toBeGreaterThan(0);
     const [found] = (await visitor.ask('interrupted', { own: [] })).changes;
     expect(found).toMatchObject({ id: 'mine', batch: deletion, revision, done });
-    const restored: Batch = { what: 'restore', ranges, except: found?.lostKeys ?? [] };
+    const restored: KeyBatchOperation = { what: 'restore', ranges, except: found?.lostKeys ?? [] };
     expect((await visitor.lines('carryOut', { batch: restored, revision })).at(-1)).toMatchObject({ done, end: true });
     expect(await left()).toBe(keys);
   });
@@ -153,7 +153,7 @@ describe('a deletion', () => {
     const cluster = new SlowCluster(1);
     const slow = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
-    const other: Batch = { what: 'delete', ranges: [{ start: 'e/', end: 'e0' }] };
+    const other: KeyBatchOperation = { what: 'delete', ranges: [{ start: 'e/', end: 'e0' }] };
     const lines = await visitor.lines('carryOut', { batch: other, revision: (await visitor.ask('plan', other)).revision });
     expect(lines).toEqual([{ done: 1, lost: 0, lostKeys: [], end: true }]);
     cluster.goOn();
@@ -162,7 +162,7 @@ describe('a deletion', () => {
 });
 
 it('an undo in another cluster, which was reached before, keeps nobody from deleting keys', async () => {
-  const runs = new BatchRuns();
+  const runs = new BatchRunScheduler();
   const page = new AbortController().signal;
   const range = { key: new Uint8Array([97]), rangeEnd: new Uint8Array() };
   const options = { user: '', ranges: [range], plan: '', except: [], page, clock: new RealClock(), send: () => Promise.resolve() };

@@ -1,9 +1,9 @@
 // Many keys at once: what was planned is done, and nothing that somebody else wrote meanwhile is lost.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, op } from '../../../src/client/client.ts';
-import { credentialsOf } from '../../../src/console/access.ts';
+import { loginClientOptions } from '../../../src/console/access.ts';
 import type { ConsoleOptions } from '../../../src/console/console.ts';
-import type { Administration, Batch, BatchLine, BatchPlan, JsonBytes } from '../../../src/console/protocol.ts';
+import type { AuthChangeRequest, KeyBatchOperation, BatchProgressMessage, BatchPlan, JsonBytes } from '../../../src/console/protocol.ts';
 import { visit, type Visitor } from './visitor.ts';
 
 let visitor: Visitor;
@@ -14,11 +14,11 @@ afterEach(() => visitor.member.client.delete('', { prefix: true }));
 afterAll(() => visitor.close());
 
 const below = (prefix: string): { readonly start: string; readonly end: string } => ({ start: prefix, end: `${prefix.slice(0, -1)}0` });
-const plan = (batch: Batch): Promise<BatchPlan> => visitor.ask('plan', batch);
-const carryOut = async (batch: Batch, revision: number, back = false): Promise<BatchLine | undefined> =>
+const plan = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.ask('plan', batch);
+const carryOut = async (batch: KeyBatchOperation, revision: number, back = false): Promise<BatchProgressMessage | undefined> =>
   whole(await visitor.lines('carryOut', { batch, revision, back }));
 /** The last line, with the keys that all lines have named. */
-const whole = (lines: readonly BatchLine[]): BatchLine | undefined => {
+const whole = (lines: readonly BatchProgressMessage[]): BatchProgressMessage | undefined => {
   const last = lines.at(-1);
   return last === undefined ? undefined : { ...last, lostKeys: lines.flatMap(({ lostKeys }) => lostKeys) };
 };
@@ -33,7 +33,7 @@ const put = async (pairs: Readonly<Record<string, string>>): Promise<void> => {
 describe('a deletion', () => {
   it('takes what was looked at, and leaves what was written since', async () => {
     await put({ 'd/a': '1', 'd/b': '2', 'd/c': '3', e: '4' });
-    const batch: Batch = { what: 'delete', ranges: [below('d/'), { start: 'd/a', single: true }] };
+    const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/'), { start: 'd/a', single: true }] };
     const { revision, total, keys } = await plan(batch);
     expect([total, keys]).toEqual([3, ['d/a', 'd/b', 'd/c']]);
     await put({ 'd/b': 'theirs', 'd/new': '5' });
@@ -69,7 +69,7 @@ describe('a deletion', () => {
 it('each key that was left alone is named once', async () => {
   const keys = Array.from({ length: 350 }, (_, i) => `d/${String(i).padStart(3, '0')}`);
   await put(Object.fromEntries(keys.map((key) => [key, ''])));
-  const batch: Batch = { what: 'delete', ranges: [below('d/')] };
+  const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/')] };
   const { revision } = await plan(batch);
   const changed = keys.filter((_, i) => i % 50 === 7);
   await put(Object.fromEntries(changed.map((key) => [key, 'theirs'])));
@@ -113,7 +113,7 @@ describe('a copy', () => {
     const after = { 'b/1': 'one', 'b/2': 'two', 'b/3': 'three', 'b/4': 'four' };
     await put(before);
     await visitor.member.client.put('a/1', 'one', { lease: ID });
-    const batch: Batch = { what, ...folders, overwrite: true };
+    const batch: KeyBatchOperation = { what, ...folders, overwrite: true };
     const { revision } = await plan(batch);
     const { client } = visitor.member;
     // What is done when the page goes.
@@ -135,7 +135,7 @@ describe('a copy', () => {
 
   it('of one key leaves alone what only begins like it', async () => {
     await put({ a: '1', ab: '2' });
-    const one: Batch = { what: 'move', from: 'a', to: 'ab/c', one: true, overwrite: false };
+    const one: KeyBatchOperation = { what: 'move', from: 'a', to: 'ab/c', one: true, overwrite: false };
     await carryOut(one, (await plan(one)).revision);
     expect(await all()).toEqual({ ab: '2', 'ab/c': '1' });
   });
@@ -164,7 +164,7 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
   const open: ConsoleOptions['open'] = (login, token) => ({
     ...guarded.access,
     user: login.name,
-    client: new Client({ ...guarded.access.network, ...credentialsOf(login, token) }),
+    client: new Client({ ...guarded.access.network, ...loginClientOptions(login, token) }),
   });
   const guarded: Visitor = await visit({ open }, { 'max-txn-ops': 10 });
   try {
@@ -172,7 +172,7 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
     await guarded.member.client.put('seen/a', '1');
     await guarded.member.client.put('own/a', '1');
     await guarded.member.client.put('theirs', '2');
-    const changes: readonly Administration[] = [
+    const changes: readonly AuthChangeRequest[] = [
       { what: 'add-user', name: 'ann', password: 'pass', permission: { type: 'readwrite', range: own } },
       { what: 'grant', role: 'ann', permission: { type: 'read', range: seen } },
       { what: 'add-role', role: 'root' },
@@ -182,21 +182,21 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
     ];
     for (const change of changes) await guarded.ask('administer', change);
     const { token } = JSON.parse((await guarded.post('login', { name: 'ann', password: 'pass' })).text) as { readonly token: string };
-    const linesFor = async (method: string, question: object): Promise<(BatchPlan & BatchLine)[]> => {
+    const linesFor = async (method: string, question: object): Promise<(BatchPlan & BatchProgressMessage)[]> => {
       const { text } = await guarded.post(method, question, { authorization: `Bearer ${token}` });
       return text
         .trim()
         .split('\n')
-        .map((line) => JSON.parse(line) as BatchPlan & BatchLine);
+        .map((line) => JSON.parse(line) as BatchPlan & BatchProgressMessage);
     };
-    const asAnn = async (method: string, question: object): Promise<(BatchPlan & BatchLine) | undefined> =>
+    const asAnn = async (method: string, question: object): Promise<(BatchPlan & BatchProgressMessage) | undefined> =>
       (await linesFor(method, question)).at(-1);
-    const removal: Batch = { what: 'delete', ranges: [own] };
+    const removal: KeyBatchOperation = { what: 'delete', ranges: [own] };
     const revision = (await asAnn('plan', removal))?.revision;
     expect(await asAnn('carryOut', { batch: removal, revision })).toMatchObject({ done: 1, end: true });
     expect(await asAnn('carryOut', { batch: { what: 'restore', ranges: [own], except: [] }, revision })).toMatchObject({ done: 1 });
     for (const what of ['copy', 'move'] as const) {
-      const batch: Batch = { what, from: 'own/a', to: `own/${what}`, one: true, overwrite: false };
+      const batch: KeyBatchOperation = { what, from: 'own/a', to: `own/${what}`, one: true, overwrite: false };
       const found = await asAnn('plan', batch);
       expect(await asAnn('carryOut', { batch, revision: found?.revision })).toMatchObject({ done: 1, end: true });
     }
@@ -204,7 +204,7 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
     expect(await asAnn('plan', { what: 'delete', ranges: [{ start: 'theirs', single: true }] })).toMatchObject({ reason: 'denied' });
     // What was deleted before a refusal is said, since it can be undone.
     for (let i = 0; i < 15; i++) await asAnn('save', { key: `own/${i}`, value: '', expected: 0 });
-    const both: Batch = { what: 'delete', ranges: [own, seen] };
+    const both: KeyBatchOperation = { what: 'delete', ranges: [own, seen] };
     const all = (await asAnn('plan', both))?.total ?? 0;
     const [told, refused] = await linesFor('carryOut', { batch: both, revision: (await asAnn('plan', both))?.revision });
     expect(refused).toMatchObject({ reason: 'denied' });

@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
-import { certifiedUser } from '../../../src/console/certified-user.ts';
-import { visitorOf } from '../../../src/console/methods/users.ts';
+import { userFromTokenOrCert } from '../../../src/console/certified-user.ts';
+import { resolveUserPermissions } from '../../../src/console/methods/users.ts';
 import { Authority } from '../../support/certificates.ts';
 import { scratch } from '../../support/scratch.ts';
 import { visit } from './visitor.ts';
@@ -16,10 +16,10 @@ const jwt = (claims: object): string =>
 it('the user is the one whom the cluster sees', () => {
   const { cert } = new Authority(scratch().dir).issue('ann');
   const tls = { cert: readFileSync(cert) };
-  expect(certifiedUser({ tls })).toBe('ann');
-  expect(certifiedUser({ token: jwt({ username: 'ben', exp: 1 }), tls })).toBe('ben');
-  expect(certifiedUser({ token: 'simple.7' })).toBe('');
-  expect(certifiedUser({})).toBe('');
+  expect(userFromTokenOrCert({ tls })).toBe('ann');
+  expect(userFromTokenOrCert({ token: jwt({ username: 'ben', exp: 1 }), tls })).toBe('ben');
+  expect(userFromTokenOrCert({ token: 'simple.7' })).toBe('');
+  expect(userFromTokenOrCert({})).toBe('');
 });
 
 it('its rights are those of its roles', async () => {
@@ -37,8 +37,8 @@ it('its rights are those of its roles', async () => {
       client: new Client({ ...visitor.access.network, token }),
     });
     const { signal } = new AbortController();
-    expect(await visitorOf(access('ann'), signal)).toEqual({ user: 'ann', needsLogin: false, admin: false, roots: [own], writable: [] });
-    expect(await visitorOf(visitor.access, signal)).toMatchObject({ needsLogin: true });
+    expect(await resolveUserPermissions(access('ann'), signal)).toEqual({ user: 'ann', needsLogin: false, admin: false, roots: [own], writable: [] });
+    expect(await resolveUserPermissions(visitor.access, signal)).toMatchObject({ needsLogin: true });
   } finally {
     await visitor.close();
   }

@@ -2,22 +2,22 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
-import { utf8, utf8Text } from '../../../src/base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import type { Timer } from '../../../src/base/clock.ts';
 import { Client, op } from '../../../src/client/client.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
-import { BatchRuns } from '../../../src/console/batch-runs.ts';
-import { InterruptedChanges, type KeptChange } from '../../../src/console/interrupted.ts';
-import { carryOut, forget, interrupted, plan } from '../../../src/console/methods/batch.ts';
-import type { Question } from '../../../src/console/methods/question.ts';
-import type { Ask, Batch, BatchLine, Interrupted, MethodName } from '../../../src/console/protocol.ts';
-import { provenStore } from '../../../src/console/reached-cluster.ts';
+import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
+import { InterruptedBatchStore, type RetainedBatch } from '../../../src/console/interrupted.ts';
+import { handleApplyBatch, handleForgetBatch, handleListInterrupted, handlePlanBatch } from '../../../src/console/methods/batch.ts';
+import type { ConsoleRequest } from '../../../src/console/methods/question.ts';
+import type { ConsoleParams, KeyBatchOperation, BatchProgressMessage, InterruptedBatch, ConsoleMethodName } from '../../../src/console/protocol.ts';
+import { createStoreIdentityProof } from '../../../src/console/reached-cluster.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { visit, type Visitor } from './visitor.ts';
 
 const keys = 1_000;
 const ranges = [{ start: 'd/', end: 'd0' }];
-const deletion: Batch = { what: 'delete', ranges };
+const deletion: KeyBatchOperation = { what: 'delete', ranges };
 const nameOf = (i: number): string => `d/${String(i).padStart(3, '0')}`;
 
 let visitor: Visitor;
@@ -36,7 +36,7 @@ class HastyClock extends RealClock {
 
 /** One console, and the pages before it. */
 class Served {
-  readonly runs = new BatchRuns();
+  readonly runs = new BatchRunScheduler();
   readonly access: ClusterAccess;
   cluster = '';
 
@@ -51,7 +51,7 @@ class Served {
     return new Promise((resolve) => (kept.copy = (change, copies) => resolve(copy(change, copies))));
   }
 
-  question<M extends MethodName>(ask: Ask<M>, access: ClusterAccess): Question<M> {
+  question<M extends ConsoleMethodName>(ask: ConsoleParams<M>, access: ClusterAccess): ConsoleRequest<M> {
     const { signal } = new AbortController();
     const send = (): Promise<void> => Promise.resolve();
     const checkCluster = (): Promise<void> => Promise.resolve();
@@ -59,30 +59,30 @@ class Served {
   }
 
   /** Carries a change out, for a page that is gone when so many keys are done. Resolves to the last line. */
-  async carryOut(ask: Ask<'carryOut'>, goneAt = Infinity): Promise<BatchLine | undefined> {
+  async carryOut(ask: ConsoleParams<'carryOut'>, goneAt = Infinity): Promise<BatchProgressMessage | undefined> {
     const page = new AbortController();
-    let last: BatchLine | undefined;
-    const send = (line: BatchLine): Promise<void> => {
+    let last: BatchProgressMessage | undefined;
+    const send = (line: BatchProgressMessage): Promise<void> => {
       last = line;
       if (line.done >= goneAt) page.abort();
       return Promise.resolve();
     };
-    const done = carryOut({ ...this.question<'carryOut'>(ask, this.access), signal: page.signal, send });
+    const done = handleApplyBatch({ ...this.question<'carryOut'>(ask, this.access), signal: page.signal, send });
     if (goneAt === Infinity) await done;
     else await expect(done).rejects.toThrow('stopped');
     return last;
   }
 
-  async interrupted(access = this.access, own: readonly string[] = []): Promise<readonly Interrupted[]> {
-    return (await interrupted(this.question<'interrupted'>({ own }, access))).changes;
+  async interrupted(access = this.access, own: readonly string[] = []): Promise<readonly InterruptedBatch[]> {
+    return (await handleListInterrupted(this.question<'interrupted'>({ own }, access))).changes;
   }
 
-  async plan(batch: Batch): Promise<number> {
-    return (await plan(this.question<'plan'>(batch, this.access))).revision;
+  async plan(batch: KeyBatchOperation): Promise<number> {
+    return (await handlePlanBatch(this.question<'plan'>(batch, this.access))).revision;
   }
 
   /** Deletes a part of the keys, and returns what the next page is offered. */
-  async deleteHalf(): Promise<Interrupted> {
+  async deleteHalf(): Promise<InterruptedBatch> {
     const revision = await this.plan(deletion);
     await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
     const [change] = await this.interrupted();
@@ -92,7 +92,7 @@ class Served {
   }
 }
 
-const undoOf = ({ revision, lostKeys }: Interrupted): Ask<'carryOut'> => ({
+const undoOf = ({ revision, lostKeys }: InterruptedBatch): ConsoleParams<'carryOut'> => ({
   batch: { what: 'restore', ranges, except: lostKeys },
   revision,
 });
@@ -163,9 +163,9 @@ describe('a deletion whose page is gone', () => {
     const served = new Served();
     const change = await served.deleteHalf();
     expect(await served.interrupted({ ...visitor.access, user: 'ann' })).toEqual([]);
-    await forget(served.question<'forget'>(change, { ...visitor.access, user: 'ann' }));
+    await handleForgetBatch(served.question<'forget'>(change, { ...visitor.access, user: 'ann' }));
     expect(await served.interrupted()).toHaveLength(1);
-    await forget(served.question<'forget'>(change, visitor.access));
+    await handleForgetBatch(served.question<'forget'>(change, visitor.access));
     expect(await served.interrupted()).toEqual([]);
   });
 
@@ -175,10 +175,10 @@ describe('a deletion whose page is gone', () => {
     try {
       const served = new Served();
       const all = { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) };
-      served.cluster = (await provenStore(visitor.access, all, '', new AbortController().signal)).proof;
+      served.cluster = (await createStoreIdentityProof(visitor.access, all, '', new AbortController().signal)).proof;
       const change = await served.deleteHalf();
       expect(await served.interrupted(other.access)).toEqual([]);
-      const undo = carryOut(served.question<'carryOut'>(undoOf(change), other.access));
+      const undo = handleApplyBatch(served.question<'carryOut'>(undoOf(change), other.access));
       await expect(undo).rejects.toThrow('reaches another cluster');
       expect((await other.member.client.get('', { prefix: true })).kvs).toEqual([]);
       expect(await served.interrupted()).toEqual([change]);
@@ -200,7 +200,7 @@ it('a deletion whose page goes during the last transaction can be undone', async
   };
   const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
   const revision = await served.plan(deletion);
-  await carryOut({ ...served.question<'carryOut'>({ batch: deletion, revision }, served.access), signal: page.signal });
+  await handleApplyBatch({ ...served.question<'carryOut'>({ batch: deletion, revision }, served.access), signal: page.signal });
   expect(page.signal.aborted).toBe(true);
   const [change] = await served.interrupted(visitor.access);
   expect(change).toMatchObject({ done: keys, end: true });
@@ -219,7 +219,7 @@ it('a deletion that has ended is offered to the tab that began it', async () => 
 it.each(['copy', 'move'] as const)('a %s whose page is gone is finished, or undone', async (what) => {
   await fill('a/');
   const served = new Served();
-  const batch: Batch = { what, from: 'a/', to: 'b/', one: false, overwrite: false };
+  const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: false };
   const revision = await served.plan(batch);
   const afterwards = async (): Promise<readonly number[]> => [await count('a/'), await count('b/')];
   await served.carryOut({ batch, revision }, 300);
@@ -239,7 +239,7 @@ it.each(['copy', 'move'] as const)('the undo of a %s leaves alone what others ha
   await fill('a/');
   const { client } = visitor.member;
   const served = new Served();
-  const batch: Batch = { what, from: 'a/', to: 'b/', one: false, overwrite: true };
+  const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: true };
   const [before, within, beyond] = [3, 5, 900].map((i) => nameOf(i).replace('d/', 'b/')) as [string, string, string];
   await client.put(before, 'old');
   const revision = await served.plan(batch);
@@ -276,12 +276,12 @@ it('the deleted values are kept also when the cluster does not answer at first',
   const { copied } = served;
   const revision = await served.plan(deletion);
   const page = new AbortController();
-  const send = ({ done }: BatchLine): Promise<void> => {
+  const send = ({ done }: BatchProgressMessage): Promise<void> => {
     if (done >= 300) page.abort((isGone = true));
     return Promise.resolve();
   };
   const question = served.question<'carryOut'>({ batch: deletion, revision }, served.access);
-  await expect(carryOut({ ...question, clock: new HastyClock(), signal: page.signal, send })).rejects.toThrow('stopped');
+  await expect(handleApplyBatch({ ...question, clock: new HastyClock(), signal: page.signal, send })).rejects.toThrow('stopped');
   await copied;
   expect(failures).toBeGreaterThan(3);
 });
@@ -291,7 +291,7 @@ it('names no keys that their user may not read any more', async () => {
   try {
     const { client } = guarded.member;
     for (let i = 0; i < 300; i++) await client.put(nameOf(i), 'x');
-    const administer = (change: Ask<'administer'>): Promise<object> => guarded.ask('administer', change);
+    const administer = (change: ConsoleParams<'administer'>): Promise<object> => guarded.ask('administer', change);
     const permission = { type: 'readwrite', range: ranges[0] ?? { start: '' } } as const;
     await administer({ what: 'add-user', name: 'ann', password: 'pass', permission });
     await administer({ what: 'add-role', role: 'root' });
@@ -307,7 +307,7 @@ it('names no keys that their user may not read any more', async () => {
     const served = new Served(ann);
     await served.carryOut({ batch: deletion, revision: await served.plan(deletion) }, 100);
     expect(await served.interrupted()).toHaveLength(1);
-    await root.client.call(Auth.roleRevokePermission, { role: 'ann', key: utf8('d/'), rangeEnd: utf8('d0') });
+    await root.client.call(Auth.roleRevokePermission, { role: 'ann', key: utf8Bytes('d/'), rangeEnd: utf8Bytes('d0') });
     expect(await served.interrupted()).toEqual([]);
     for (const { client: one } of [ann, root]) one.close();
   } finally {
@@ -316,13 +316,13 @@ it('names no keys that their user may not read any more', async () => {
 });
 
 describe('what is kept', () => {
-  const change = (id: string, user = '', settled = false): KeptChange => ({
-    ...{ id, user, plan: id, cluster: '', batch: deletion as KeptChange['batch'], revision: 1, done: 1, lostKeys: [] },
+  const change = (id: string, user = '', settled = false): RetainedBatch => ({
+    ...{ id, user, plan: id, cluster: '', batch: deletion as RetainedBatch['batch'], revision: 1, done: 1, lostKeys: [] },
     ...{ end: settled, returning: false, reached: undefined, settled },
   });
 
   it('of one user leaves room for others, and what has ended goes first', () => {
-    const kept = new InterruptedChanges(() => undefined);
+    const kept = new InterruptedBatchStore(() => undefined);
     kept.add(change('theirs', 'ann'));
     kept.add(change('first'));
     kept.add(change('ended', '', true));
@@ -333,7 +333,7 @@ describe('what is kept', () => {
   });
 
   it('takes a limited amount of memory', () => {
-    const kept = new InterruptedChanges(() => undefined);
+    const kept = new InterruptedBatchStore(() => undefined);
     const [one, two] = [change('one'), change('two')];
     for (const each of [one, two]) kept.add(each);
     const { room } = kept;

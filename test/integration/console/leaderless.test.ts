@@ -5,15 +5,15 @@ import { describe, expect, it } from 'vitest';
 import { Code, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
-import { BatchRuns } from '../../../src/console/batch-runs.ts';
-import { Downloads } from '../../../src/console/downloads.ts';
-import { carryOut } from '../../../src/console/methods/batch.ts';
-import { leases, locks } from '../../../src/console/methods/leases.ts';
-import type { Question } from '../../../src/console/methods/question.ts';
-import { troubleOf } from '../../../src/console/methods/trouble.ts';
-import { users, visitorOf } from '../../../src/console/methods/users.ts';
-import { NetworkAccess } from '../../../src/console/network-access.ts';
-import { readRange } from '../../../src/console/reads.ts';
+import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
+import { DownloadTickets } from '../../../src/console/downloads.ts';
+import { handleApplyBatch } from '../../../src/console/methods/batch.ts';
+import { handleListLeases, handleListLocks } from '../../../src/console/methods/leases.ts';
+import type { ConsoleRequest } from '../../../src/console/methods/question.ts';
+import { detectClusterProblem } from '../../../src/console/methods/trouble.ts';
+import { handleListUsers, resolveUserPermissions } from '../../../src/console/methods/users.ts';
+import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
+import { readRangeWithStaleFallback } from '../../../src/console/reads.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 
@@ -25,8 +25,8 @@ it('a visitor does not wait for an answer that needs a leader', async () => {
     status: () => Promise.resolve({ leader: 0n }),
   } as unknown as Client;
   const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
-  expect(await visitorOf(access, new AbortController().signal)).toMatchObject({ unsure: true, needsLogin: false });
-  expect(await readRange(access, {})).toBe('what one member has');
+  expect(await resolveUserPermissions(access, new AbortController().signal)).toMatchObject({ unsure: true, needsLogin: false });
+  expect(await readRangeWithStaleFallback(access, {})).toBe('what one member has');
 });
 
 it.each(['users', 'leases', 'locks'] as const)('a list of %s is refused at once, not after its timeout', async (list) => {
@@ -37,8 +37,8 @@ it.each(['users', 'leases', 'locks'] as const)('a list of %s is refused at once,
     status: () => Promise.resolve({ leader: 0n }),
   } as unknown as Client;
   const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
-  const question = { access, ask: {}, signal: new AbortController().signal } as unknown as Question<never>;
-  await expect({ users, leases, locks }[list](question)).rejects.toThrow('no leader');
+  const question = { access, ask: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
+  await expect({ users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question)).rejects.toThrow('no leader');
 });
 
 describe('a member that has lost the others', () => {
@@ -61,7 +61,7 @@ describe('a member that has lost the others', () => {
     const use = (endpoints: readonly string[]): void => void (client.endpoints = endpoints);
     return { client, use, member: clientOf, network: { endpoints: client.endpoints } } as unknown as ClusterAccess;
   };
-  const look = (access: ClusterAccess): ReturnType<typeof troubleOf> => troubleOf(access, new AbortController().signal);
+  const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> => detectClusterProblem(access, new AbortController().signal);
 
   it('is asked for nothing while they go on', async () => {
     const members = new Map([
@@ -69,7 +69,7 @@ describe('a member that has lost the others', () => {
       ['b:1', true],
     ]);
     const access = accessTo(members);
-    expect(await readRange(access, {})).toBe(current);
+    expect(await readRangeWithStaleFallback(access, {})).toBe(current);
     expect(access.client.endpoints).toEqual(['b:1']);
     members.set('a:1', true);
     expect(await look(access)).toBeUndefined();
@@ -112,7 +112,7 @@ it('an export without a leader is refused before it begins if a key has a lease'
     return { user: '', client, member: () => client } as unknown as ClusterAccess;
   };
   const add = (kvs: readonly object[]): Promise<string> =>
-    new Downloads(new RealClock()).add(accessTo(kvs), { what: 'export', ranges: [{ start: 'a' }] }, new AbortController().signal);
+    new DownloadTickets(new RealClock()).add(accessTo(kvs), { what: 'export', ranges: [{ start: 'a' }] }, new AbortController().signal);
   await expect(add([kvOf('a/1', 0n), kvOf('a/2', 7n)])).rejects.toThrow('no leader');
   expect(await add([kvOf('a/1', 0n)])).toMatch(/^\/download\//);
 });
@@ -131,11 +131,11 @@ it('an undo does not ask a member that may be behind for what is there', async (
     ask: { batch: { what: 'restore', ranges: [{ start: '' }], except: [] }, revision: 5 },
     signal: new AbortController().signal,
     clock: new RealClock(),
-    runs: new BatchRuns(),
+    runs: new BatchRunScheduler(),
     checkCluster: () => Promise.resolve(),
     send: (line: object) => Promise.resolve(void lines.push(line)),
-  } as unknown as Question<'carryOut'>;
-  await expect(carryOut(question)).rejects.toThrow('no quorum');
+  } as unknown as ConsoleRequest<'carryOut'>;
+  await expect(handleApplyBatch(question)).rejects.toThrow('no quorum');
   expect(lines).toEqual([]);
 });
 
@@ -145,7 +145,7 @@ it('a member that refuses connections is not tried until the timeout', async () 
   const { port } = server.address() as AddressInfo;
   await new Promise((resolve) => server.close(resolve));
   const url = `http://127.0.0.1:${port}`;
-  const access = new NetworkAccess({ endpoints: [url], connect: connectHttp2 });
+  const access = new NetworkClusterAccess({ endpoints: [url], connect: connectHttp2 });
   try {
     // The error would say that the time is over.
     await expect(access.member([url]).status({ timeoutMs: 5_000 })).rejects.toThrow('no member could be reached');
@@ -171,7 +171,7 @@ describe('members that are looked for at other addresses', () => {
     const use = (endpoints: readonly string[]): void => void (client.endpoints = endpoints);
     return { client, use, member: clientOf, network: { endpoints: [given] }, detours: new Map() } as unknown as ClusterAccess;
   };
-  const look = (access: ClusterAccess): ReturnType<typeof troubleOf> => troubleOf(access, new AbortController().signal);
+  const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> => detectClusterProblem(access, new AbortController().signal);
 
   it('are of the same cluster, though what a member advertises leads to another one from here', async () => {
     const clusters = new Map([

@@ -2,16 +2,16 @@
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
-import { bytesOf, jsonBytes } from '../../../src/console/bytes.ts';
-import { BatchRuns } from '../../../src/console/batch-runs.ts';
-import { feed } from '../../../src/console/methods/feed.ts';
-import type { Change, FeedLine, FolderEntry, FolderPage, JsonBytes, Root } from '../../../src/console/protocol.ts';
+import { parseJsonBytes, toJsonBytes } from '../../../src/console/bytes.ts';
+import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
+import { handleChangeFeed } from '../../../src/console/methods/feed.ts';
+import type { FeedKeyChange, FeedMessage, PrefixListEntry, PrefixListPage, JsonBytes, AccessRange } from '../../../src/console/protocol.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { request, visit, type Visitor } from './visitor.ts';
 
 let visitor: Visitor;
 /** What a question has beside its visitor. */
-const alone = { clock: new RealClock(), runs: new BatchRuns(), cluster: '', checkCluster: () => Promise.resolve() };
+const alone = { clock: new RealClock(), runs: new BatchRunScheduler(), cluster: '', checkCluster: () => Promise.resolve() };
 beforeAll(async () => {
   visitor = await visit();
 });
@@ -21,8 +21,8 @@ afterAll(() => visitor.close());
 it('bytes come back as they went', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
-      const sent = JSON.parse(JSON.stringify(jsonBytes(bytes))) as unknown;
-      expect(Buffer.from(bytesOf(sent, 'it')).equals(bytes)).toBe(true);
+      const sent = JSON.parse(JSON.stringify(toJsonBytes(bytes))) as unknown;
+      expect(Buffer.from(parseJsonBytes(sent, 'it')).equals(bytes)).toBe(true);
     }),
     { seed: 20, numRuns: 500 },
   );
@@ -30,9 +30,9 @@ it('bytes come back as they went', () => {
 
 describe('folders', () => {
   /** As one would do it with all keys at hand. */
-  function expected(keys: readonly string[], prefix: string, separator: string): FolderEntry[] {
+  function expected(keys: readonly string[], prefix: string, separator: string): PrefixListEntry[] {
     const seen = new Set<string>();
-    const entries: FolderEntry[] = [];
+    const entries: PrefixListEntry[] = [];
     const sorted = keys.filter((k) => k.startsWith(prefix)).sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
     for (const key of sorted) {
       const cut = key.indexOf(separator, prefix.length);
@@ -58,9 +58,9 @@ describe('folders', () => {
           await client.delete('', { prefix: true });
           for (const k of keys) await client.put(k, '');
           const end = prefix === '' ? undefined : prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
-          const found: FolderEntry[] = [];
+          const found: PrefixListEntry[] = [];
           for (let start: JsonBytes | undefined = prefix; start !== undefined;) {
-            const page: FolderPage = await visitor.ask('folder', { within: { start, end }, prefix, separator, limit });
+            const page: PrefixListPage = await visitor.ask('folder', { within: { start, end }, prefix, separator, limit });
             expect(page.entries.length).toBeLessThanOrEqual(limit);
             found.push(...page.entries);
             start = page.next;
@@ -85,7 +85,7 @@ describe('folders', () => {
     };
     const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
     const { text } = await visitor.post('folder', { within: { start: '' }, prefix: '', separator: '/' }, { authorization });
-    const { entries, revision } = JSON.parse(text) as FolderPage;
+    const { entries, revision } = JSON.parse(text) as PrefixListPage;
     expect(entries.map((e) => e.key)).toEqual(['b/', 'c/']);
     expect(revision).toBeLessThan(written);
   });
@@ -162,13 +162,13 @@ it('what several roles allow is found and told once', async () => {
   const found = await visitor.lines('search', { ranges, text: 'x', kind: 'contains', values: false, ignoreCase: false });
   expect(found.flatMap((line) => line.found ?? []).map(({ key }) => key)).toEqual(['a/x']);
   const stop = new AbortController();
-  const told: Change[] = [];
-  await feed({
+  const told: FeedKeyChange[] = [];
+  await handleChangeFeed({
     ...alone,
     access: visitor.access,
     ask: { ranges },
     signal: stop.signal,
-    send: async ({ opened, changes }: FeedLine) => {
+    send: async ({ opened, changes }: FeedMessage) => {
       told.push(...changes);
       if (opened === true) await client.put('a/x', '2');
       if (told.length > 0) stop.abort();
@@ -318,7 +318,7 @@ it('an export has all its folders as they were at one revision', async () => {
 });
 
 it('an export of one folder names it, so that it can be imported under another name', async () => {
-  const head = async (...ranges: readonly Root[]): Promise<unknown> => {
+  const head = async (...ranges: readonly AccessRange[]): Promise<unknown> => {
     const { path } = await visitor.ask('ticket', { what: 'export', ranges });
     return JSON.parse((await request(visitor.served, path)).text.split('\n', 1)[0] ?? '');
   };
@@ -358,16 +358,16 @@ it('a feed that goes on where another ended repeats nothing, and holds up no his
   await visitor.member.client.put('other', '1');
   const { revision } = await visitor.ask('key', { key: 'quiet' });
   const stop = new AbortController();
-  const changes: Change[] = [];
+  const changes: FeedKeyChange[] = [];
   let ended: Promise<unknown> = Promise.resolve();
   await new Promise<void>((opened) => {
-    const send = (line: FeedLine): Promise<void> => {
+    const send = (line: FeedMessage): Promise<void> => {
       changes.push(...line.changes);
       if (line.opened === true) opened();
       return Promise.resolve();
     };
     const ask = { ranges: [{ start: '' }], since: revision };
-    ended = feed({ ...alone, access: visitor.access, ask, signal: stop.signal, send });
+    ended = handleChangeFeed({ ...alone, access: visitor.access, ask, signal: stop.signal, send });
   });
   expect((await visitor.ask('history', { key: 'quiet' })).versions).toHaveLength(1);
   stop.abort();

@@ -4,8 +4,8 @@ import type { RangeRequest, RangeResponse } from '../../../src/api/gen/etcdserve
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { utf8Text } from '../../../src/base/bytes.ts';
 import { op } from '../../../src/client/client.ts';
-import { rangeOf } from '../../../src/console/bytes.ts';
-import { isOtherCluster, isReplaced, provenStore } from '../../../src/console/reached-cluster.ts';
+import { parseWireRange } from '../../../src/console/bytes.ts';
+import { isConnectedToOtherCluster, isStoreReplaced, createStoreIdentityProof } from '../../../src/console/reached-cluster.ts';
 import { random } from '../../support/random.ts';
 import { visit, type Visitor } from './visitor.ts';
 
@@ -16,19 +16,19 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([visitor.close(), other.close()]));
 
-const everything = rangeOf({ start: '' });
+const everything = parseWireRange({ start: '' });
 const { signal } = new AbortController();
 
 it('it does not if another cluster of the same id answers, though only values differ', async () => {
   const proofs: string[] = [];
   for (const [i, { access, member }] of [visitor, other].entries()) {
     await member.client.put('password', `secret ${i}`);
-    proofs.push((await provenStore(access, everything, '', signal)).proof);
+    proofs.push((await createStoreIdentityProof(access, everything, '', signal)).proof);
   }
   const [id] = proofs[0]?.split('/') ?? [];
   const foreign = `${id}/${proofs[1]?.split('/')[1]}`;
-  expect(await isReplaced(visitor.access, foreign, signal)).toBe(true);
-  expect(await isOtherCluster(visitor.access, foreign, signal)).toBe(true);
+  expect(await isStoreReplaced(visitor.access, foreign, signal)).toBe(true);
+  expect(await isConnectedToOtherCluster(visitor.access, foreign, signal)).toBe(true);
 });
 
 describe('a look at the store costs little', () => {
@@ -43,7 +43,7 @@ describe('a look at the store costs little', () => {
   /** Returns the newest proof, the bytes of all values that later looks read, and the keys that they counted. */
   const look = async (before: string): Promise<{ readonly proof: string; readonly bytes: number; readonly counted: number }> => {
     const { access } = one;
-    const first = await provenStore(access, everything, before, signal);
+    const first = await createStoreIdentityProof(access, everything, before, signal);
     const { call } = access.client;
     let [bytes, counted] = [0, 0];
     const spy = vi.spyOn(access.client, 'call').mockImplementation(async (...args) => {
@@ -53,9 +53,9 @@ describe('a look at the store costs little', () => {
       counted += count;
       return answer;
     });
-    expect(await isReplaced(access, first.proof, signal)).toBe(false);
-    const { proof } = await provenStore(access, everything, first.proof, signal);
-    expect(await isOtherCluster(access, proof, signal)).toBe(false);
+    expect(await isStoreReplaced(access, first.proof, signal)).toBe(false);
+    const { proof } = await createStoreIdentityProof(access, everything, first.proof, signal);
+    expect(await isConnectedToOtherCluster(access, proof, signal)).toBe(false);
     spy.mockRestore();
     return { proof, bytes, counted };
   };
@@ -81,8 +81,8 @@ describe('a look at the store costs little', () => {
       const answer = (await call(...args)) as RangeResponse;
       return (args[1] as RangeRequest).keysOnly ? { ...answer, kvs: answer.kvs.map((kv) => ({ ...kv, lease: 0n })) } : answer;
     });
-    const { proof } = await provenStore(access, everything, '', signal);
-    expect(await isOtherCluster(access, proof, signal)).toBe(false);
+    const { proof } = await createStoreIdentityProof(access, everything, '', signal);
+    expect(await isConnectedToOtherCluster(access, proof, signal)).toBe(false);
     spy.mockRestore();
   });
 
@@ -98,15 +98,15 @@ describe('a look at the store costs little', () => {
 it('a visitor who lost the right to the first keys learns it by others', async () => {
   const { access, member } = visitor;
   await member.client.put('alice/1', '');
-  const { proof } = await provenStore(access, rangeOf({ start: 'root/' }), '', signal);
+  const { proof } = await createStoreIdentityProof(access, parseWireRange({ start: 'root/' }), '', signal);
   const { call } = member.client;
   const spy = vi.spyOn(member.client, 'call').mockImplementation((method, request, options) => {
     const isDenied = utf8Text((request as RangeRequest).key).startsWith('root/');
     return isDenied ? Promise.reject(new RpcError(errors.permissionDenied)) : call(method, request, options);
   });
   try {
-    const next = await provenStore(access, rangeOf({ start: 'alice/' }), proof, signal);
-    expect(await isReplaced(access, next.proof, signal)).toBe(false);
+    const next = await createStoreIdentityProof(access, parseWireRange({ start: 'alice/' }), proof, signal);
+    expect(await isStoreReplaced(access, next.proof, signal)).toBe(false);
   } finally {
     spy.mockRestore();
   }
@@ -134,9 +134,9 @@ it('it does while its keys change', async () => {
   let proof = '';
   for (let i = 0; i < 60; i++) {
     const before = proof;
-    ({ proof } = await provenStore(access, everything, next(10) === 0 ? '' : proof, signal));
+    ({ proof } = await createStoreIdentityProof(access, everything, next(10) === 0 ? '' : proof, signal));
     for (const one of [before, proof])
-      expect([await isReplaced(access, one, signal), await isOtherCluster(access, one, signal)]).toEqual([false, false]);
+      expect([await isStoreReplaced(access, one, signal), await isConnectedToOtherCluster(access, one, signal)]).toEqual([false, false]);
   }
   isOver = true;
   await Promise.all(writers);

@@ -1,9 +1,9 @@
 /** The console as a browser reaches it, without a network: requests are objects, the cluster is a member in this process. */
 import { type ClusterAccess } from '../../../src/console/access.ts';
-import { Console, type ConsoleOptions } from '../../../src/console/console.ts';
-import type { Ask, Answer, MethodName } from '../../../src/console/protocol.ts';
+import { WebConsole, type ConsoleOptions } from '../../../src/console/console.ts';
+import type { ConsoleParams, ConsoleResponse, ConsoleMethodName } from '../../../src/console/protocol.ts';
 import { silentLog } from '../../../src/base/log.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { type EmbeddedMember, startMember, type StartMemberOptions } from '../../../src/server/embed.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../src/wire/http.ts';
@@ -25,7 +25,7 @@ export interface RequestOptions {
 
 const here = '127.0.0.1:8080';
 
-export function request(served: Console, path: string, options: RequestOptions = {}): Promise<Reply> {
+export function request(served: WebConsole, path: string, options: RequestOptions = {}): Promise<Reply> {
   return new Promise((resolve) => {
     const asked: HttpRequest = {
       method: options.method ?? 'GET',
@@ -68,7 +68,7 @@ export function request(served: Console, path: string, options: RequestOptions =
       abort: () => resolve({ status: 0, headers, text: '' }),
     };
     served.handle(asked, reply);
-    asked.onData?.(utf8(options.body ?? ''));
+    asked.onData?.(utf8Bytes(options.body ?? ''));
     asked.onEnd?.();
   });
 }
@@ -76,12 +76,12 @@ export function request(served: Console, path: string, options: RequestOptions =
 export interface Visitor {
   readonly member: EmbeddedMember;
   readonly access: ClusterAccess;
-  readonly served: Console;
+  readonly served: WebConsole;
   readonly token: string;
   post(method: string, question: unknown, headers?: Readonly<Record<string, string>>): Promise<Reply>;
-  ask<M extends MethodName>(method: M, question: Ask<M>): Promise<Answer<M>>;
+  ask<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>>;
   /** All lines of a stream. */
-  lines<M extends MethodName>(method: M, question: Ask<M>): Promise<Answer<M>[]>;
+  lines<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>[]>;
   close(): Promise<void>;
 }
 
@@ -96,7 +96,7 @@ export async function visit(options: Partial<ConsoleOptions> = {}, flags: StartM
     metrics: () => Promise.resolve(member.metrics()),
     close: () => undefined,
   };
-  const served = new Console({
+  const served = new WebConsole({
     page: '<style>a{}</style><script>1</script>',
     clock: new RealClock(),
     log: silentLog,

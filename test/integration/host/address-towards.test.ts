@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { promises as dns } from 'node:dns';
 import { syncBuiltinESMExports } from 'node:module';
 import { expect, it, vi } from 'vitest';
-import { addressTowards } from '../../../src/host/address-towards.ts';
+import { findOutboundAddress } from '../../../src/host/address-towards.ts';
 
 it('to this machine it is the loopback address, by number and by name', async () => {
   const socket = createSocket('udp4');
@@ -14,16 +14,16 @@ it('to this machine it is the loopback address, by number and by name', async ()
   const lookup = vi.spyOn(dns, 'lookup');
   syncBuiltinESMExports();
   try {
-    expect(await addressTowards([{ host: '127.0.0.1', port }])).toBe('127.0.0.1');
+    expect(await findOutboundAddress([{ host: '127.0.0.1', port }])).toBe('127.0.0.1');
     lookup.mockResolvedValue({ address: '127.0.0.1', family: 4 } as never);
-    expect(await addressTowards([{ host: 'name.test', port }])).toBe('127.0.0.1');
+    expect(await findOutboundAddress([{ host: 'name.test', port }])).toBe('127.0.0.1');
     lookup.mockRejectedValue(new Error('no such host'));
-    expect(await addressTowards([{ host: 'none.test', port }])).toBeUndefined();
+    expect(await findOutboundAddress([{ host: 'none.test', port }])).toBeUndefined();
     const destinations = [
       { host: 'none.test', port },
       { host: '127.0.0.1', port },
     ];
-    expect(await addressTowards(destinations)).toBe('127.0.0.1');
+    expect(await findOutboundAddress(destinations)).toBe('127.0.0.1');
     expect(lookup.mock.calls.map(([host]) => host)).toEqual(['name.test', 'none.test', 'none.test']);
   } finally {
     lookup.mockRestore();

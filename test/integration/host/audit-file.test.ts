@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { openAuditFile } from '../../../src/host/audit-file.ts';
-import { embeddedText } from '../../../src/host/single-file.ts';
+import { readEmbeddedAsset } from '../../../src/host/single-file.ts';
 import { scratch } from '../../support/member.ts';
 
 const place = scratch();
@@ -35,7 +35,7 @@ it('a single executable has its parts by name, any other program none', () => {
     return text;
   };
   vi.spyOn(process, 'getBuiltinModule').mockReturnValue({ isSea: () => isSea, getAsset } as never);
-  expect([embeddedText('workers/disk.cjs'), embeddedText('workers/other.cjs')]).toEqual(['text', undefined]);
+  expect([readEmbeddedAsset('workers/disk.cjs'), readEmbeddedAsset('workers/other.cjs')]).toEqual(['text', undefined]);
   isSea = false;
-  expect(embeddedText('workers/disk.cjs')).toBeUndefined();
+  expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
 });

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { optimiseLater } from '../../../src/host/compiler.ts';
+import { deferV8Optimisation } from '../../../src/host/compiler.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('optimising a young member', () => {
@@ -8,7 +8,7 @@ describe('optimising a young member', () => {
     const clock = new FakeClock({ startMs: 1000 });
     const flags: string[] = [];
     let cpuMs = 400;
-    optimiseLater(clock, { v8, cpuMs: () => cpuMs, setFlag: (flag) => flags.push(flag) });
+    deferV8Optimisation(clock, { v8, cpuMs: () => cpuMs, setFlag: (flag) => flags.push(flag) });
     const lookAfter = (ms: number): void => {
       cpuMs += ms;
       clock.fire();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { DiskError, DiskFile, DiskOp, DiskThread } from '../../../src/base/disk.ts';
-import { type DiskWorkerData, ringOver, submittedAt, completedAt } from '../../../src/host/disk-ring.ts';
+import { type DiskWorkerData, createDiskRingView, submittedCounterIndex, completedCounterIndex } from '../../../src/host/disk-ring.ts';
 import { SharedDiskThread, type SharedDiskThreadOptions } from '../../../src/host/disk-thread.ts';
 import { DiskWorker } from '../../../src/host/disk-worker.ts';
 import { RealDisk } from '../../../src/host/real-disk.ts';
@@ -23,7 +23,7 @@ class FakeWorker extends EventEmitter {
 
   constructor({ memory }: DiskWorkerData) {
     super();
-    this.#control = ringOver(memory).control;
+    this.#control = createDiskRingView(memory).control;
     this.#worker = new DiskWorker(memory, this.#port.port2);
   }
   ref(): void {
@@ -38,8 +38,8 @@ class FakeWorker extends EventEmitter {
   }
   /** Runs what is in the ring, and nothing that comes meanwhile. @returns how many messages it took */
   run(): number {
-    const upTo = this.#control[submittedAt];
-    while (!this.ended && this.#control[completedAt] !== upTo) this.ended = !this.#worker.runPart();
+    const upTo = this.#control[submittedCounterIndex];
+    while (!this.ended && this.#control[completedCounterIndex] !== upTo) this.ended = !this.#worker.runPart();
     let messages = 0;
     while (receiveMessageOnPort(this.#port.port1) !== undefined) messages++;
     for (let i = 0; i < messages; i++) this.emit('message');

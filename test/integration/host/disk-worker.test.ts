@@ -17,8 +17,8 @@ let submitted: number;
 let fd: number;
 
 beforeEach(() => {
-  memory = new SharedArrayBuffer(ring.ringBytes);
-  r = ring.ringOver(memory);
+  memory = new SharedArrayBuffer(ring.diskRingBytes);
+  r = ring.createDiskRingView(memory);
   port = new MessageChannel();
   submitted = 0;
   writeFileSync(path, 'abcdef');
@@ -39,14 +39,14 @@ interface Op {
 /** Puts operations into the next slots, as the event loop does. */
 function submit(...ops: Op[]): void {
   for (const op of ops) {
-    const slot = submitted++ % ring.opSlots;
+    const slot = submitted++ % ring.ringOpSlotCount;
     const [bufferSlot = 0, generation = 0, offset = 0, length = 0] = op.buffer ?? [];
-    r.ops.set([op.code, op.fd ?? fd, bufferSlot, generation, offset, length, 99, op.last ?? ring.last.no], slot * ring.opInts);
+    r.ops.set([op.code, op.fd ?? fd, bufferSlot, generation, offset, length, 99, op.last ?? ring.opEndMarker.no], slot * ring.intsPerRingOp);
     r.positions[slot] = op.position ?? 0;
     r.durations[slot] = -1;
   }
 }
-const tell = (message: ring.RingMessage): void => port.port1.postMessage(message);
+const tell = (message: ring.DiskRingMessage): void => port.port1.postMessage(message);
 const share = (text: string, slot: number, generation: number): void => {
   const buffer = new SharedArrayBuffer(text.length);
   new Uint8Array(buffer).set(Buffer.from(text));
@@ -55,13 +55,13 @@ const share = (text: string, slot: number, generation: number): void => {
 /** Runs all, and the end behind them. @returns how each ended */
 function run(): number[] {
   const count = submitted;
-  submit({ code: ring.opCode.exit });
-  Atomics.store(r.control, ring.submittedAt, submitted);
+  submit({ code: ring.diskOpCode.exit });
+  Atomics.store(r.control, ring.submittedCounterIndex, submitted);
   new DiskWorker(memory, port.port2).run();
-  return Array.from({ length: count }, (_, i) => r.ops[i * ring.opInts + ring.statusAt] as number);
+  return Array.from({ length: count }, (_, i) => r.ops[i * ring.intsPerRingOp + ring.opStatusField] as number);
 }
-const { ofJob, ofPart } = ring.last;
-const { write, sync, truncate, allocate, rename, unlink, syncDir, nothing } = ring.opCode;
+const { ofJob, ofPart } = ring.opEndMarker;
+const { write, sync, truncate, allocate, rename, unlink, syncDir, nothing } = ring.diskOpCode;
 const text = (): string => readFileSync(path, 'utf8');
 const messages = (): number => {
   let n = 0;
@@ -128,7 +128,7 @@ it('leaves out what comes behind a failure in the same job, with its messages, a
   submit({ code: unlink }, { code: write, buffer: [0, 1, 0, 7] }, { code: rename, last: ofPart }, { code: truncate, last: ofJob });
   submit({ code: rename }, { code: write, buffer: [0, 1, 0, 1], last: ofJob });
   const { ENOENT } = constants.errno;
-  expect(run()).toEqual([-ENOENT, ring.statusSkipped, ring.statusSkipped, ring.statusSkipped, 0, 0]);
+  expect(run()).toEqual([-ENOENT, ring.opStatusSkipped, ring.opStatusSkipped, ring.opStatusSkipped, 0, 0]);
   expect([existsSync(b), text()]).toEqual([true, 'sbcdef']);
 });
 
@@ -140,12 +140,12 @@ it('tells errors of the system by number, and others as failures of the disk', (
 it('wakes the loop once until that has looked, with what is done by then', () => {
   submit({ code: nothing, last: ofJob }, { code: nothing, last: ofPart }, { code: nothing, last: ofJob });
   run();
-  expect([r.control[ring.completedAt], r.control[ring.wokenAt], messages()]).toEqual([3, 1, 1]);
+  expect([r.control[ring.completedCounterIndex], r.control[ring.wakePendingFlagIndex], messages()]).toEqual([3, 1, 1]);
 });
 
 it('goes round the ring', () => {
-  const ops = ring.opSlots - 1;
+  const ops = ring.ringOpSlotCount - 1;
   for (let i = 0; i < ops; i++) submit({ code: nothing, last: ofJob });
   expect(run().every((status) => status === 0)).toBe(true);
-  expect(r.control[ring.completedAt]).toBe(ops);
+  expect(r.control[ring.completedCounterIndex]).toBe(ops);
 });

@@ -4,11 +4,11 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import {
   FailpointError,
   Failpoints,
-  failpointServer,
+  createFailpointServer,
   failpointsFromEnv,
-  loopbackAddress,
+  parseLoopbackAddress,
   parseFailpoints,
-  parseTerms,
+  parseFailpointTerms,
 } from '../../../src/host/failpoints.ts';
 import { freePorts } from '../../support/member.ts';
 
@@ -22,7 +22,7 @@ const points = (): Failpoints =>
 
 describe('terms', () => {
   it('are read with their modifiers and values', () => {
-    expect(parseTerms('3*sleep("1s")->25%return("a->b")->off')).toEqual([
+    expect(parseFailpointTerms('3*sleep("1s")->25%return("a->b")->off')).toEqual([
       { action: 'sleep', value: '1s', left: 3, percent: 100 },
       { action: 'return', value: 'a->b', left: Infinity, percent: 25 },
       { action: 'off', value: undefined, left: Infinity, percent: 100 },
@@ -30,7 +30,7 @@ describe('terms', () => {
   });
 
   it.each(['', 'nope', 'sleep', 'sleep("soon")', 'return(x)', '1*', 'panic->', 'return("a'])('are refused when they are %j', (text) => {
-    expect(() => parseTerms(text)).toThrow(FailpointError);
+    expect(() => parseFailpointTerms(text)).toThrow(FailpointError);
   });
 
   it('of several points are split where no text is', () => {
@@ -103,7 +103,7 @@ describe('a point', () => {
 
 describe('the HTTP control', () => {
   const p = points();
-  const server = failpointServer(p);
+  const server = createFailpointServer(p);
   beforeAll(() => new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve)));
   afterAll(() => new Promise((resolve) => server.close(resolve)));
 
@@ -152,9 +152,9 @@ describe('the HTTP control', () => {
   });
 
   it('is for this machine alone', () => {
-    expect(loopbackAddress('127.0.0.1:22381')).toEqual({ host: '127.0.0.1', port: 22381 });
-    expect(loopbackAddress('[::1]:1')).toEqual({ host: '::1', port: 1 });
+    expect(parseLoopbackAddress('127.0.0.1:22381')).toEqual({ host: '127.0.0.1', port: 22381 });
+    expect(parseLoopbackAddress('[::1]:1')).toEqual({ host: '::1', port: 1 });
     for (const bad of ['0.0.0.0:1', ':1', '10.0.0.1:1', 'example.org:1', '127.0.0.1'])
-      expect(() => loopbackAddress(bad)).toThrow('loopback');
+      expect(() => parseLoopbackAddress(bad)).toThrow('loopback');
   });
 });

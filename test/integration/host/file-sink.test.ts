@@ -3,7 +3,7 @@ import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeF
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { openSink, type Sink } from '../../../src/host/log.ts';
+import { openLogSink, type LogSink } from '../../../src/host/log.ts';
 import { scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -51,7 +51,7 @@ const rows = (path: string): { readonly n?: number; readonly msg?: string; reado
     .split('\n')
     .map((text) => JSON.parse(text) as object);
 const numbers = (path: string): (number | undefined)[] => rows(path).flatMap(({ n }) => (n === undefined ? [] : [n]));
-const put = async (sink: Sink, ...ns: readonly number[]): Promise<void> => {
+const put = async (sink: LogSink, ...ns: readonly number[]): Promise<void> => {
   for (const n of ns) sink.write(line(n));
   do await new Promise((r) => setImmediate(r));
   while (inFlight > 0);
@@ -64,7 +64,7 @@ it.each([
   ['before the first', 0],
 ])('a disk that is full %s', async (_where, bytes) => {
   const path = join(place.dir, `full-${bytes}`);
-  const sink = openSink(path, bytes === 12 ? rotation : undefined, undefined, losses);
+  const sink = openLogSink(path, bytes === 12 ? rotation : undefined, undefined, losses);
   room = bytes;
   await put(sink, 1);
   for (const n of [2, 3, 4, 5]) await put(sink, n);
@@ -85,7 +85,7 @@ it.each([
 
 it('a second time full while the loss is written: nothing is counted twice or forgotten', async () => {
   const path = join(place.dir, 'twice');
-  const sink = openSink(path, undefined, undefined, losses);
+  const sink = openLogSink(path, undefined, undefined, losses);
   room = 0;
   await put(sink, 1);
   await put(sink, 2, 3);
@@ -106,7 +106,7 @@ it('a second time full while the loss is written: nothing is counted twice or fo
 it('a line that an earlier process left unfinished ends before the next begins', async () => {
   const path = join(place.dir, 'unfinished');
   appendFileSync(path, `${line(1)}{"n":`);
-  const sink = openSink(path);
+  const sink = openLogSink(path);
   await put(sink, 2);
   sink.close();
   expect(readFileSync(path, 'utf8')).toBe(`${line(1)}{"n":\n${line(2)}`);
@@ -116,7 +116,7 @@ it.each([false, true])('a file that was deleted in use begins again, and loses n
   const dir = join(place.dir, `deleted-${isRotated}`);
   mkdirSync(dir);
   const path = join(dir, 'log');
-  const sink = openSink(path, isRotated ? rotation : undefined, undefined, losses);
+  const sink = openLogSink(path, isRotated ? rotation : undefined, undefined, losses);
   await put(sink, 1);
   rmSync(path);
   await put(sink, 2, 3);
@@ -133,7 +133,7 @@ it('a file that was deleted and cannot begin again says how many lines are missi
   const dir = join(place.dir, 'gone');
   mkdirSync(dir);
   const path = join(dir, 'log');
-  const sink = openSink(path, undefined, undefined, losses);
+  const sink = openLogSink(path, undefined, undefined, losses);
   rmSync(dir, { recursive: true });
   writeFileSync(dir, 'a file in the way');
   await put(sink, 1, 2);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { getHeapSpaceStatistics } from 'node:v8';
 import { describe, expect, it } from 'vitest';
-import { collectWhenIdle, thisProcess } from '../../../src/host/heap.ts';
+import { collectGarbageWhenIdle, realHeapControl } from '../../../src/host/heap.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a collection of the heap', () => {
@@ -16,7 +16,7 @@ describe('a collection of the heap', () => {
   function member(youngBytes: number, cacheBytes = 0): { heap: Heap; lookAfter: (cpuMs: number) => Promise<void> } {
     const clock = new FakeClock({ startMs: 1000 });
     const heap = { cpu: 5_000, collected: 0, trimmed: 0 };
-    collectWhenIdle(clock, {
+    collectGarbageWhenIdle(clock, {
       cpuMs: () => heap.cpu,
       youngBytes: () => youngBytes,
       release: () => Promise.resolve(cacheBytes),
@@ -66,13 +66,13 @@ describe('a collection of the heap', () => {
   it('gives the memory back', async () => {
     // Objects that live on make the young generation grow.
     const kept: object[] = [];
-    while (thisProcess.youngBytes() < 4 * 2 ** 20) for (let i = 0; i < 10_000; i++) kept.push({ i });
+    while (realHeapControl.youngBytes() < 4 * 2 ** 20) for (let i = 0; i < 10_000; i++) kept.push({ i });
     const used = (): number => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_used_size ?? NaN;
     kept.length = 0;
     for (let i = 0; i < 10_000; i++) kept.push({ i });
     const before = used();
     const clock = new FakeClock({ startMs: 1000 });
-    collectWhenIdle(clock, { ...thisProcess, cpuMs: () => 0, release: () => Promise.resolve(0), trim: () => {} });
+    collectGarbageWhenIdle(clock, { ...realHeapControl, cpuMs: () => 0, release: () => Promise.resolve(0), trim: () => {} });
     for (let i = 0; i < 4; i++) clock.fire();
     await Promise.resolve();
     expect(used()).toBeLessThan(before);
@@ -90,7 +90,7 @@ describe('the young generation of a member', () => {
       const script = join(dir, 'load.mjs');
       writeFileSync(
         script,
-        `import { keepHeapSmall, thisProcess } from './heap.mjs';
+        `import { limitHeapGrowth, realHeapControl } from './heap.mjs';
          const turn = () => new Promise((resolve) => setImmediate(resolve));
          const load = async () => {
            let largest = 0;
@@ -101,13 +101,13 @@ describe('the young generation of a member', () => {
                kept.push({ n, list: [n] });
              }
              await turn();
-             largest = Math.max(largest, thisProcess.youngBytes());
+             largest = Math.max(largest, realHeapControl.youngBytes());
            }
            return largest / 2 ** 20;
          };
-         if (process.argv[2] === 'small') keepHeapSmall();
+         if (process.argv[2] === 'small') limitHeapGrowth();
          const first = await load();
-         thisProcess.collect();
+         realHeapControl.collect();
          await turn();
          console.log(JSON.stringify([first, await load()]));`,
       );

@@ -16,7 +16,7 @@ import {
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { openSink, PipeSink, SocketSink } from '../../../src/host/log.ts';
+import { openLogSink, PipeLogSink, SocketLogSink } from '../../../src/host/log.ts';
 import { scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -36,7 +36,7 @@ describe('a pipe', () => {
   let made = 0;
   let reader: number;
   let writer: number;
-  let sink: PipeSink;
+  let sink: PipeLogSink;
 
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
@@ -44,7 +44,7 @@ describe('a pipe', () => {
     execFileSync('mkfifo', [path]);
     reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
-    sink = new PipeSink(writer, true);
+    sink = new PipeLogSink(writer, true);
   });
 
   /** What is in the pipe now. */
@@ -136,7 +136,7 @@ describe('a pipe', () => {
     expect(() => fstatSync(writer)).toThrow('EBADF');
     sink.write('too late\n');
     const path = openSync('/dev/null', 'w');
-    new PipeSink(path, false).close();
+    new PipeLogSink(path, false).close();
     closeSync(path);
   });
 });
@@ -153,7 +153,7 @@ describe('a socket', () => {
   };
 
   it('queues a mebibyte for its reader, and says how many lines were lost beyond', () => {
-    const sink = new SocketSink(stream as unknown as NodeJS.WriteStream);
+    const sink = new SocketLogSink(stream as unknown as NodeJS.WriteStream);
     expect(stream._handle.setBlocking).toHaveBeenCalledWith(false);
     expect(stream.on).toHaveBeenCalledWith('error', expect.any(Function));
     stream.writableLength = MiB;
@@ -172,7 +172,7 @@ describe('a socket', () => {
 
   it('has one listener, however many sinks write to it', () => {
     const shared = new PassThrough();
-    for (let i = 0; i < 20; i++) new SocketSink(shared as unknown as NodeJS.WriteStream).close();
+    for (let i = 0; i < 20; i++) new SocketLogSink(shared as unknown as NodeJS.WriteStream).close();
     expect(shared.listenerCount('error')).toBe(1);
     shared.emit('error', new Error('the reader is gone'));
   });
@@ -180,7 +180,7 @@ describe('a socket', () => {
 
 it('a pipe that was closed is written to no more, whoever has its number now', () => {
   const fd = openSync(join(place.dir, 'closed'), 'w');
-  const sink = new PipeSink(fd, true);
+  const sink = new PipeLogSink(fd, true);
   sink.close();
   const other = join(place.dir, 'other');
   const next = openSync(other, 'w');
@@ -203,7 +203,7 @@ describe('a file', () => {
   it('is gone on with, and closed with the last write', async () => {
     const path = join(place.dir, 'file');
     writeFileSync(path, 'before\n', { mode: 0o600 });
-    const sink = openSink(path);
+    const sink = openLogSink(path);
     sink.write('a\n');
     sink.write('b\n');
     expect(openFiles()).toContain(path);
@@ -212,21 +212,21 @@ describe('a file', () => {
     sink.write('c\n');
     expect(readFileSync(path, 'utf8')).toBe('before\na\nb\n');
     await until('the file to be closed', () => !openFiles().includes(path));
-    const idle = openSink(path);
+    const idle = openLogSink(path);
     idle.close();
     expect(openFiles()).not.toContain(path);
   });
 
   it('is for its owner alone, and its folder must be there unless it rotates', () => {
     const path = join(place.dir, 'none', 'file');
-    expect(() => openSink(path)).toThrow('ENOENT');
-    openSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false }).close();
+    expect(() => openLogSink(path)).toThrow('ENOENT');
+    openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false }).close();
     expect([statSync(path).mode & 0o777, statSync(join(place.dir, 'none')).mode & 0o777]).toEqual([0o600, 0o700]);
   });
 
   it('that is slow has lines held for it up to a bound, and is told how many were lost', async () => {
     const path = join(place.dir, 'slow');
-    const sink = openSink(path, undefined, 100);
+    const sink = openLogSink(path, undefined, 100);
     // The first is on its way at once; ten more are held.
     for (const n of upTo(30)) sink.write(line(n, 10));
     await until('all to be written', () => readFileSync(path, 'utf8').includes('dropped'));
@@ -249,7 +249,7 @@ describe('a file', () => {
     const dir = join(place.dir, 'rotates');
     mkdirSync(dir);
     const path = join(dir, 'log');
-    const sink = openSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false });
+    const sink = openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false });
     const wanted = [10, 30, 30, 30, 30, 150, 20, 80, 1];
     wanted.forEach((bytes, n) => sink.write(line(n, bytes + 1)));
     const all = (): string[] =>

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createLog, openSink, type Sink } from '../../../src/host/log.ts';
+import { createLog, openLogSink, type LogSink } from '../../../src/host/log.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const top = join(import.meta.dirname, '../../..');
 
-class Lines implements Sink {
+class Lines implements LogSink {
   readonly lines: string[] = [];
   write(line: string): void {
     this.lines.push(line);
@@ -70,7 +70,7 @@ describe('outputs', () => {
 
   it('write a file, whole when flushed', () => {
     const path = join(dir, 'log');
-    const log = createLog({ level: 'info', format: 'json', sinks: [openSink(path)] });
+    const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink(path)] });
     for (let i = 0; i < 50; i++) log.info(`line ${i}`);
     log.flush();
     const lines = readFileSync(path, 'utf8').trim().split('\n');
@@ -81,7 +81,7 @@ describe('outputs', () => {
   it('rotate: the full file gets a name of its own, old ones are compressed and removed', async () => {
     const path = join(dir, 'new', 'member.log');
     const rotation = { bytesMax: 2000, daysMax: 0, filesMax: 3, localTime: false, compress: true };
-    const log = createLog({ level: 'info', format: 'json', sinks: [openSink(path, rotation)] });
+    const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink(path, rotation)] });
     const old = (): string[] => readdirSync(join(dir, 'new')).filter((n) => n !== 'member.log');
     for (let i = 0; i < 60; i++) {
       log.info(`line ${i}`, { filler: 'x'.repeat(200) });
@@ -126,8 +126,8 @@ describe('outputs', () => {
     writeFileSync(
       script,
       `import { writeFileSync } from 'node:fs';
-       import { createLog, openSink } from './log.mjs';
-       const log = createLog({ level: 'info', format: 'json', sinks: [openSink('stderr')] });
+       import { createLog, openLogSink } from './log.mjs';
+       const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink('stderr')] });
        for (let i = 0; i < 5000; i++) log.info('line ' + i, { pad: 'x'.repeat(1000) });
        writeFileSync(process.argv[2], 'done');
        setTimeout(() => {}, 60000);`,

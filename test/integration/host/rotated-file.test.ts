@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { LogRotation } from '../../../src/base/log.ts';
-import { RotatedFile } from '../../../src/host/rotated-file.ts';
+import { RotatingLogFile } from '../../../src/host/rotated-file.ts';
 import { scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -26,7 +26,7 @@ const days = [1, 2, 3, 4, 5].map((day) => `m-2026-05-0${day}T00-00-00.000.log`);
 describe('a full file', () => {
   it('has the time in its name, and another where there is one already', () => {
     vi.spyOn(Date, 'now').mockReturnValue(now);
-    const file = new RotatedFile(join(dir, 'm.log'), rotation);
+    const file = new RotatingLogFile(join(dir, 'm.log'), rotation);
     expect(file.bytesMax).toBe(10);
     for (const text of ['first', 'second']) {
       writeFileSync(join(dir, 'm.log'), text);
@@ -43,12 +43,12 @@ describe('a full file', () => {
     vi.spyOn(Date, 'now').mockReturnValue(now);
     vi.spyOn(Date.prototype, 'getTimezoneOffset').mockReturnValue(-90);
     put('m');
-    closeSync(new RotatedFile(join(dir, 'm'), { ...rotation, localTime: true }).replace() ?? -1);
+    closeSync(new RotatingLogFile(join(dir, 'm'), { ...rotation, localTime: true }).replace() ?? -1);
     expect(names()).toEqual(['m', 'm-2026-05-10T13-30-00.005']);
   });
 
   it('is written on when it cannot be moved', () => {
-    const file = new RotatedFile(join(dir, 'm.log'), rotation);
+    const file = new RotatingLogFile(join(dir, 'm.log'), rotation);
     rmSync(dir, { recursive: true });
     expect(file.replace()).toBeUndefined();
     // The next attempt finds a place, but no file to move.
@@ -69,7 +69,7 @@ describe('old files', () => {
 
   it('are kept by number, the newest first, compressed or not', async () => {
     put(...strangers, ...days.slice(0, 4), `${days[4]}.gz`);
-    new RotatedFile(join(dir, 'm.log'), { ...rotation, filesMax: 2 });
+    new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 2 });
     const kept = [...strangers, days[3], `${days[4]}.gz`].sort();
     await until('the others to go', () => names().length === kept.length);
     expect(names()).toEqual(kept);
@@ -77,7 +77,7 @@ describe('old files', () => {
 
   it('keep their order when the clock is set back, and when it has caught up', async () => {
     const clock = vi.spyOn(Date, 'now');
-    const file = new RotatedFile(join(dir, 'm.log'), { ...rotation, filesMax: 3 });
+    const file = new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 3 });
     // Half past two, an hour earlier, and half past two again.
     for (const [text, minutes] of [
       ['a', 150],
@@ -99,7 +99,7 @@ describe('old files', () => {
     const [old = '', young = ''] = ['m-2099-01-01T00-00-00.000.log', 'm-2099-01-01T00-00-00.001.log'];
     put(old, young);
     utimesSync(join(dir, old), 1, 1);
-    new RotatedFile(join(dir, 'm.log'), { ...rotation, daysMax: 1 });
+    new RotatingLogFile(join(dir, 'm.log'), { ...rotation, daysMax: 1 });
     await until('the others to go', () => names().length === 1);
     expect(names()).toEqual([young]);
   });
@@ -107,14 +107,14 @@ describe('old files', () => {
   it('are deleted even if no other one can be compressed, as on a full disk', async () => {
     mkdirSync(join(dir, days[4] ?? ''));
     put(...days.slice(0, 4));
-    new RotatedFile(join(dir, 'm.log'), { ...rotation, filesMax: 2, compress: true });
+    new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 2, compress: true });
     await until('the old ones to go', () => !existsSync(join(dir, days[0] ?? '')) && !existsSync(join(dir, days[2] ?? '')));
   });
 
   it('are kept by age', async () => {
     vi.spyOn(Date, 'now').mockReturnValue(Date.UTC(2026, 4, 6));
     put(...strangers, ...days);
-    new RotatedFile(join(dir, 'm.log'), { ...rotation, daysMax: 3 });
+    new RotatingLogFile(join(dir, 'm.log'), { ...rotation, daysMax: 3 });
     await until('the others to go', () => !existsSync(join(dir, days[0] ?? '')));
     expect(names()).toEqual([...strangers, ...days.slice(2)].sort());
   });
@@ -122,7 +122,7 @@ describe('old files', () => {
   it('are compressed, each once, for their owner alone', async () => {
     put(...strangers, ...days.slice(0, 2));
     writeFileSync(join(dir, `${days[2]}.gz`), 'as it was');
-    new RotatedFile(join(dir, 'm.log'), { ...rotation, compress: true });
+    new RotatingLogFile(join(dir, 'm.log'), { ...rotation, compress: true });
     const packed = days.slice(0, 3).map((name) => `${name}.gz`);
     await until('all to be compressed', () => names().length === strangers.length + 3 && packed.every((name) => names().includes(name)));
     expect(packed.slice(0, 2).map((name) => gunzipSync(readFileSync(join(dir, name))).toString())).toEqual(days.slice(0, 2));
@@ -133,7 +133,7 @@ describe('old files', () => {
     const [bad = '', ...good] = days;
     mkdirSync(join(dir, bad));
     put('m.log', ...good);
-    const file = new RotatedFile(join(dir, 'm.log'), { ...rotation, compress: true });
+    const file = new RotatingLogFile(join(dir, 'm.log'), { ...rotation, compress: true });
     const packed = (): string[] => names().filter((name) => name.endsWith('.gz') && !name.startsWith(bad));
     await until('the others to be compressed', () => packed().length === 4);
     closeSync(file.replace() ?? -1);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { discoverClients, joined, lookupHost, lookupSrv } from '../../../src/host/srv.ts';
+import { discoverClients, formatSrvAddress, lookupHost, lookupSrv } from '../../../src/host/srv.ts';
 import { DnsServer } from '../../support/dns.ts';
 
 let dns: DnsServer;
@@ -68,5 +68,5 @@ it('clients find endpoints with TLS first, of their service alone', async () => 
 
 it('an address is its own host, and one with colons needs brackets before a port', async () => {
   expect([await lookupHost('127.0.0.1'), await lookupHost('::1')]).toEqual([['127.0.0.1'], ['::1']]);
-  expect([joined({ target: 'a', port: 1 }), joined({ target: '::1', port: 2 })]).toEqual(['a:1', '[::1]:2']);
+  expect([formatSrvAddress({ target: 'a', port: 1 }), formatSrvAddress({ target: '::1', port: 2 })]).toEqual(['a:1', '[::1]:2']);
 });

@@ -7,11 +7,11 @@ import { KeyValue } from '../../../src/api/gen/mvccpb.ts';
 import { type Log, silentLog } from '../../../src/base/log.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { RealDisk } from '../../../src/host/real-disk.ts';
-import { indexBuilder, storeBuilder } from '../../../src/host/store-builder.ts';
+import { createIndexBuilder, createStoreBuilder } from '../../../src/host/store-builder.ts';
 import { buildBackend } from '../../../src/store/revlog/build-backend.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
 import { hasCheckpoint } from '../../../src/store/revlog/checkpoint.ts';
-import { snapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
+import { readSnapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
 import { scratch } from '../../support/member.ts';
 import { sample, toolOn } from '../../unit/server/offline/harness.ts';
 import { fileOf } from '../../unit/store/bbolt/harness.ts';
@@ -21,14 +21,14 @@ const place = scratch();
 it.each([false, true])('is whole when the builder says so (without syncs: %s)', async (unsafeNoFsync) => {
   const [from, to] = [join(place.dir, `file-${unsafeNoFsync}`), join(place.dir, `store-${unsafeNoFsync}`)];
   writeFileSync(from, await fileOf(sample));
-  await storeBuilder({ unsafeNoFsync })(from, to);
-  expect(await snapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({ revision: 6, totalKey: 3, version: '3.7.0' });
+  await createStoreBuilder({ unsafeNoFsync })(from, to);
+  expect(await readSnapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({ revision: 6, totalKey: 3, version: '3.7.0' });
 });
 
 it('is refused with the file’s name when that is no store', async () => {
   const from = join(place.dir, 'junk');
   writeFileSync(from, 'junk');
-  await expect(storeBuilder({ unsafeNoFsync: false })(from, join(place.dir, 'none'))).rejects.toMatchObject({
+  await expect(createStoreBuilder({ unsafeNoFsync: false })(from, join(place.dir, 'none'))).rejects.toMatchObject({
     code: 'store-build',
     message: expect.stringContaining(`${from}: `) as string,
   });
@@ -39,7 +39,7 @@ describe('the missing index of a store', () => {
   const make = async (name: string): Promise<string> => {
     const [from, to] = [join(place.dir, `${name}.db`), join(place.dir, name)];
     writeFileSync(from, await fileOf(sample));
-    await storeBuilder({ unsafeNoFsync: true })(from, to);
+    await createStoreBuilder({ unsafeNoFsync: true })(from, to);
     rmSync(join(to, 'index.ckpt'));
     return to;
   };
@@ -48,10 +48,10 @@ describe('the missing index of a store', () => {
     const dir = await make('without-index');
     const lines: string[] = [];
     const log: Log = { ...silentLog, warn: (message) => void lines.push(message) };
-    await indexBuilder({ unsafeNoFsync: false })(dir, log);
+    await createIndexBuilder({ unsafeNoFsync: false })(dir, log);
     expect(lines).toEqual(['rebuilding the index from the revision log']);
     expect(hasCheckpoint(new RealDisk(), dir)).toBe(true);
-    expect(await snapshotStatus(toolOn(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
+    expect(await readSnapshotStatus(toolOn(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
   });
 
   it('stays missing beside damaged rows, which the member has to see itself', async () => {
@@ -61,7 +61,7 @@ describe('the missing index of a store', () => {
     const at = bytes.indexOf('yyyy');
     bytes[at] = (bytes[at] ?? 0) ^ 1;
     writeFileSync(segment, bytes);
-    await indexBuilder({ unsafeNoFsync: true })(dir, silentLog);
+    await createIndexBuilder({ unsafeNoFsync: true })(dir, silentLog);
     expect(hasCheckpoint(new RealDisk(), dir)).toBe(false);
   });
 
@@ -95,7 +95,7 @@ describe('the missing index of a store', () => {
     const log: Log = { ...silentLog, warn: (_message, fields) => void errors.push(fields?.['error'] ?? []) };
     process.on('worker', started);
     try {
-      await indexBuilder({ unsafeNoFsync: true })(dir, log);
+      await createIndexBuilder({ unsafeNoFsync: true })(dir, log);
     } finally {
       process.off('worker', started);
     }

@@ -3,9 +3,9 @@ import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../src/base/log.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { normalSerial, revokedSerials } from '../../../src/host/crl.ts';
-import { selfSigned } from '../../../src/host/self-signed.ts';
-import { hostsNames, TlsFiles, type TlsFilesOptions } from '../../../src/host/tls-files.ts';
+import { normalizeCertSerial, parseRevokedSerials } from '../../../src/host/crl.ts';
+import { ensureSelfSignedCert } from '../../../src/host/self-signed.ts';
+import { findNamesInHostsFile, TlsFiles, type TlsFilesOptions } from '../../../src/host/tls-files.ts';
 import { Authority } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 
@@ -100,12 +100,12 @@ describe('files of a listener', () => {
 });
 
 describe('revocation lists', () => {
-  const serial = (path: string): string => normalSerial(new X509Certificate(readFileSync(path)).serialNumber);
+  const serial = (path: string): string => normalizeCertSerial(new X509Certificate(readFileSync(path)).serialNumber);
 
   it('name serial numbers, as PEM and as DER', () => {
-    expect(revokedSerials(readFileSync(authority.revoke().der)).size).toBe(0);
+    expect(parseRevokedSerials(readFileSync(authority.revoke().der)).size).toBe(0);
     const { pem, der } = authority.revoke(b);
-    for (const path of [pem, der]) expect([...revokedSerials(readFileSync(path))]).toEqual([serial(b.cert)]);
+    for (const path of [pem, der]) expect([...parseRevokedSerials(readFileSync(path))]).toEqual([serial(b.cert)]);
   });
 
   it('S-007: of any broken form are refused or read, never more', () => {
@@ -117,7 +117,7 @@ describe('revocation lists', () => {
       const bytes = Buffer.from(whole.subarray(0, 1 + below(whole.length)));
       for (let n = below(4); n > 0; n--) bytes[below(bytes.length)] = below(256);
       try {
-        revokedSerials(bytes);
+        parseRevokedSerials(bytes);
       } catch (error) {
         if ((error as Error).message !== 'x509: malformed crl') throw error;
         refused++;
@@ -131,7 +131,7 @@ describe('self-made certificates', () => {
   it('S-098: name their hosts, are private, last as asked, and are used again until they expire', async () => {
     const dir = `${place.dir}/made`;
     const now = Date.now();
-    const paths = await selfSigned(dir, ['127.0.0.1:2379', '[::1]:2379', 'localhost:1', 'localhost:1'], 2, silentLog, now);
+    const paths = await ensureSelfSignedCert(dir, ['127.0.0.1:2379', '[::1]:2379', 'localhost:1', 'localhost:1'], 2, silentLog, now);
     const made = new X509Certificate(readFileSync(paths.certFile));
     expect(made.checkIP('127.0.0.1')).toBe('127.0.0.1');
     expect(made.checkIP('::1')).toBeDefined();
@@ -141,19 +141,19 @@ describe('self-made certificates', () => {
     expect(statSync(dir).mode & 0o777).toBe(0o700);
     new TlsFiles(options({ ...paths, trustedCaFile: '', clientCertAuth: false }));
     const before = readFileSync(paths.certFile);
-    await selfSigned(dir, [], 2, silentLog, now);
+    await ensureSelfSignedCert(dir, [], 2, silentLog, now);
     expect(readFileSync(paths.certFile)).toEqual(before);
-    await selfSigned(dir, [], 2, silentLog, now + 3 * 365 * 86_400_000);
+    await ensureSelfSignedCert(dir, [], 2, silentLog, now + 3 * 365 * 86_400_000);
     expect(readFileSync(paths.certFile)).not.toEqual(before);
-    await expect(selfSigned(dir, [], 0, silentLog, now)).rejects.toThrow('selfSignedCertValidity is invalid,it should be greater than 0');
+    await expect(ensureSelfSignedCert(dir, [], 0, silentLog, now)).rejects.toThrow('selfSignedCertValidity is invalid,it should be greater than 0');
     writeFileSync(paths.certFile, 'broken');
-    await expect(selfSigned(dir, [], 1, silentLog, now)).rejects.toThrow();
+    await expect(ensureSelfSignedCert(dir, [], 1, silentLog, now)).rejects.toThrow();
   });
 });
 
 it('a hosts file gives every name of an address, the first one too', () => {
   const text = '127.0.0.1 localhost\n10.0.0.7\tm1.cluster.test m1 # 10.0.0.8\n#10.0.0.7 no\n2001:DB8:0::7 six.\n\n10.0.0.7 again\n';
-  expect(hostsNames(text, '10.0.0.7')).toEqual(['m1.cluster.test', 'm1', 'again']);
-  expect(hostsNames(text, '2001:db8::7')).toEqual(['six']);
-  expect(hostsNames(text, '10.0.0.8')).toEqual([]);
+  expect(findNamesInHostsFile(text, '10.0.0.7')).toEqual(['m1.cluster.test', 'm1', 'again']);
+  expect(findNamesInHostsFile(text, '2001:db8::7')).toEqual(['six']);
+  expect(findNamesInHostsFile(text, '10.0.0.8')).toEqual([]);
 });

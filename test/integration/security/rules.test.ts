@@ -8,27 +8,27 @@ import { describe, expect, it } from 'vitest';
 import { KV, Lease, Watch } from '../../../src/api/gen/methods.ts';
 import type { Permission } from '../../../src/api/gen/authpb.ts';
 import { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
-import { latin1 } from '../../../src/base/bytes.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
+import { bytesToLatin1 } from '../../../src/base/bytes.ts';
 import { silentLog, type Log } from '../../../src/base/log.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { forTerminal } from '../../../src/commands/text/quote.ts';
-import { putCost, txnCost } from '../../../src/server/apply/quota.ts';
+import { escapeBytesForTerminal } from '../../../src/commands/text/quote.ts';
+import { putQuotaCost, txnQuotaCost } from '../../../src/server/apply/quota.ts';
 import { BucketAuthStore } from '../../../src/server/auth/bucket-auth-store.ts';
-import { heldMsMax, LoginBackoff, waitingMax } from '../../../src/server/auth/login-backoff.ts';
+import { loginDelayMsMax, LoginBackoff, queuedLoginsMax } from '../../../src/server/auth/login-backoff.ts';
 import { UserPermissions } from '../../../src/server/auth/permissions.ts';
-import { SimpleTokens } from '../../../src/server/auth/simple-tokens.ts';
-import { buildConfig } from '../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../src/server/config/options.ts';
+import { SimpleTokenProvider } from '../../../src/server/auth/simple-tokens.ts';
+import { buildServerConfig } from '../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../src/server/config/options.ts';
 import { PeerClient } from '../../../src/server/peer/peer-client.ts';
-import { askVersion } from '../../../src/server/peer/questions.ts';
-import { connectionsFor } from '../../../src/server/start/descriptors.ts';
-import { identityOf } from '../../../src/server/proxy/identity.ts';
+import { fetchPeerVersion } from '../../../src/server/peer/questions.ts';
+import { clientConnectionLimit } from '../../../src/server/start/descriptors.ts';
+import { identityFromMetadata } from '../../../src/server/proxy/identity.ts';
 import { ServiceContext } from '../../../src/server/services/context.ts';
 import { registerServices } from '../../../src/server/services/services.ts';
-import { checkTxn } from '../../../src/server/txn/checks.ts';
-import { storeRange, watchRange } from '../../../src/store/key-ranges.ts';
-import { HandlerTable } from '../../../src/wire/call.ts';
+import { checkTxnRequest } from '../../../src/server/txn/checks.ts';
+import { toStoreKeyRange, toWatchKeyRange } from '../../../src/store/key-ranges.ts';
+import { GrpcHandlerTable } from '../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import { plainHasher } from '../../unit/server/apply/mini-member.ts';
 import { ModelBackend } from '../../unit/server/mvcc/model-backend.ts';
@@ -47,7 +47,7 @@ describe('ranges', () => {
     const ends = ['', '\0', ...all, '\xff'];
     const pick = <T>(of: readonly T[]): T => of[r.u32() % of.length] as T;
     const holds = (range: { key: Uint8Array; end: Uint8Array | undefined }, key: string): boolean =>
-      range.end === undefined ? key === latin1(range.key) : key >= latin1(range.key) && (range.end.length === 0 || key < latin1(range.end));
+      range.end === undefined ? key === bytesToLatin1(range.key) : key >= bytesToLatin1(range.key) && (range.end.length === 0 || key < bytesToLatin1(range.end));
     let allowed = 0;
     for (let i = 0; i < 20_000; i++) {
       const grants: Permission[] = Array.from({ length: 1 + (r.u32() % 4) }, () => ({
@@ -58,13 +58,13 @@ describe('ranges', () => {
       const user = new UserPermissions(grants);
       const asked = { key: b(pick(['', ...all])), rangeEnd: b(pick(ends)) };
       // A watch reads its key as the watcher will.
-      const range = r.u32() % 2 === 0 ? storeRange(asked.key, asked.rangeEnd) : watchRange(asked.key, asked.rangeEnd);
+      const range = r.u32() % 2 === 0 ? toStoreKeyRange(asked.key, asked.rangeEnd) : toWatchKeyRange(asked.key, asked.rangeEnd);
       if (!user.allows(range.key, asked.rangeEnd, false)) continue;
       allowed++;
       for (const key of all)
         if (holds(range, key))
           expect(
-            grants.some((g) => holds(storeRange(g.key, g.rangeEnd), key)),
+            grants.some((g) => holds(toStoreKeyRange(g.key, g.rangeEnd), key)),
             `${i}: ${JSON.stringify(key)}`,
           ).toBe(true);
     }
@@ -72,13 +72,13 @@ describe('ranges', () => {
   });
 
   it('S-032: a nested txn costs what is in it, and its depth and operations are bounded', () => {
-    const of = (t: Init<TxnRequest>): TxnRequest => TxnRequest.decode(TxnRequest.encode(t));
+    const of = (t: MessageInit<TxnRequest>): TxnRequest => TxnRequest.decode(TxnRequest.encode(t));
     let txn = of({ success: [{ requestPut: { key: b('k'), value: new Uint8Array(1000) } }] });
-    const inner = putCost(txn.success[0]!.requestPut!);
+    const inner = putQuotaCost(txn.success[0]!.requestPut!);
     for (let i = 0; i < 20; i++) txn = of({ failure: [{ requestTxn: txn }] });
-    expect(txnCost(txn)).toBe(inner);
+    expect(txnQuotaCost(txn)).toBe(inner);
     for (let i = 0; i < 200; i++) txn = of({ success: [{ requestTxn: txn }] });
-    expect(checkTxn(txn, 128)?.message).toContain('too many operations');
+    expect(checkTxnRequest(txn, 128)?.message).toContain('too many operations');
   });
 });
 
@@ -132,8 +132,8 @@ describe('logins', () => {
       door.clock.advance(10);
     }
     expect(door.took.get('right')?.length).toBe(50);
-    expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(heldMsMax + 500);
-    expect(Math.max(...(door.took.get('elsewhere') ?? []))).toBeLessThan(heldMsMax);
+    expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(loginDelayMsMax + 500);
+    expect(Math.max(...(door.took.get('elsewhere') ?? []))).toBeLessThan(loginDelayMsMax);
     // Without pauses it would be a thousand.
     expect(door.took.get('guess')?.length).toBeLessThan(500);
   });
@@ -160,7 +160,7 @@ describe('logins', () => {
 
   it('S-091: the line has an end, forgets who has left it, and what it remembers is bounded', () => {
     const door = new Door();
-    for (let i = 0; i < waitingMax + 4; i++) expect(door.try('a', `10.0.0.1:${i}`, 'u', `no${i}`, 1000)).toBe(true);
+    for (let i = 0; i < queuedLoginsMax + 4; i++) expect(door.try('a', `10.0.0.1:${i}`, 'u', `no${i}`, 1000)).toBe(true);
     expect(door.try('a', '10.0.0.1:1', 'u', 'one more')).toBe(false);
     expect(door.line.refused).toBe(1);
     door.clock.advance(1500);
@@ -176,7 +176,7 @@ describe('logins', () => {
     const lines: [string, object | undefined][] = [];
     const log: Log = { ...silentLog, warn: (m, f) => void lines.push([m, f]), named: () => log };
     const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
-    const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 1000 });
+    const tokens = new SimpleTokenProvider({ clock, random: new SeededRandom(1), ttlMs: 1000 });
     const store = new BucketAuthStore({
       backend: new ModelBackend(),
       tokens,
@@ -222,7 +222,7 @@ describe('logins', () => {
 describe('abuse', () => {
   function server(limits: { watchersPerStreamMax: number; watchersMax: number; leasesMax: number }) {
     const member = new LoneMember();
-    const table = new HandlerTable();
+    const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never, limits });
     const channel = new InProcessChannel({ table, clock: member.clock, peer: { address: 't', commonName: undefined, viaGateway: false } });
     return { member, channel };
@@ -266,7 +266,7 @@ describe('abuse', () => {
   });
 
   it('S-116: clients leave descriptors to the log, the store and peers', () => {
-    expect([0, 64, 256, 300, 1024, 65_536, 1 << 20].map(connectionsFor)).toEqual([20_000, 32, 128, 150, 874, 20_000, 20_000]);
+    expect([0, 64, 256, 300, 1024, 65_536, 1 << 20].map(clientConnectionLimit)).toEqual([20_000, 32, 128, 150, 874, 20_000, 20_000]);
   });
 
   it('S-071: a call that was given up does no more work', async () => {
@@ -304,7 +304,7 @@ describe('configuration', () => {
   const noFile = (): never => {
     throw new Error('no file');
   };
-  const build = (...argv: string[]) => buildConfig(readOptions({ argv, env: {}, readFile: noFile, parseYaml: noFile }));
+  const build = (...argv: string[]) => buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFile, parseYaml: noFile }));
 
   it.each([
     'max-request-bytes',
@@ -341,7 +341,7 @@ describe('surroundings', () => {
     }).listen(0, '127.0.0.1');
     await new Promise((resolve) => sender.once('listening', resolve));
     const client = new PeerClient({ urls: [`http://127.0.0.1:${(sender.address() as AddressInfo).port}`], dialMs: 5000, lookup });
-    const answer = await new Promise((resolve) => askVersion(client, 10_000, resolve));
+    const answer = await new Promise((resolve) => fetchPeerVersion(client, 10_000, resolve));
     expect(answer).toBeUndefined();
     expect(elsewhere).toBe(0);
     target.close();
@@ -379,7 +379,7 @@ describe('surroundings', () => {
   });
 
   it('S-124: nothing is shared between callers of the gRPC proxy', () => {
-    const key = (entries: Record<string, string>): string => identityOf(new Map(Object.entries(entries).map(([k, v]) => [k, [v]]))).key;
+    const key = (entries: Record<string, string>): string => identityFromMetadata(new Map(Object.entries(entries).map(([k, v]) => [k, [v]]))).key;
     const callers = [
       {},
       { token: 'a' },
@@ -393,7 +393,7 @@ describe('surroundings', () => {
   });
 
   it('S-120: a terminal sees no control characters of keys and values', () => {
-    const shown = (text: string): string => Buffer.from(forTerminal(Buffer.from(text, 'utf8'))).toString('utf8');
+    const shown = (text: string): string => Buffer.from(escapeBytesForTerminal(Buffer.from(text, 'utf8'))).toString('utf8');
     expect(shown('\x1b]0;owned\x07\x1b[2J')).toBe('\\x1b]0;owned\\x07\\x1b[2J');
     expect(shown('a\r\x7f\x08b')).toBe('a\\x0d\\x7f\\x08b');
     expect(shown('\u009b31m')).toBe('\\xc2\\x9b31m');

@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { Client } from '../../../src/client/index.ts';
-import { processFigures } from '../../../src/host/process-figures.ts';
-import { startRuntimeFigures } from '../../../src/host/runtime-figures.ts';
-import { nullTransport, type PeerTransport } from '../../../src/server/consensus/peer-transport.ts';
+import { processMetricReaders } from '../../../src/host/process-figures.ts';
+import { startRuntimeMetrics } from '../../../src/host/runtime-figures.ts';
+import { nullPeerTransport, type PeerTransport } from '../../../src/server/consensus/peer-transport.ts';
 import type { RunningServer } from '../../../src/server/server.ts';
 import { CountedClock, CountedDisk } from '../../support/counted.ts';
 import type { PasswordHasher } from '../../../src/server/auth/password-hasher.ts';
@@ -119,7 +119,7 @@ describe('a start that fails', () => {
 
 /** A cluster of one whose peer, if there is any, has another content. */
 const differing: PeerTransport = {
-  ...nullTransport,
+  ...nullPeerTransport,
   hashes: (rev, done) => done(new Map([[9n, { hash: 1, hashRevision: rev, compactRevision: -1, revision: rev }]])),
 };
 
@@ -138,7 +138,7 @@ describe('with the gate InitialCorruptCheck', () => {
         '--advertise-client-urls=http://127.0.0.1:1',
       ],
       listen: true,
-      transport: { ...nullTransport, hashes: (_rev, done) => (answer = done) },
+      transport: { ...nullPeerTransport, hashes: (_rev, done) => (answer = done) },
       onBuilt: ({ metricsUrls }) => (probes = metricsUrls[0] ?? ''),
     });
     const statuses = (): Promise<number[]> =>
@@ -187,7 +187,7 @@ it('a lease lasts for an election and a half at least', async () => {
 });
 
 it('metrics tell of the process and its runtime as far as they are known', async () => {
-  const runtimeFigures = startRuntimeFigures();
+  const runtimeFigures = startRuntimeMetrics();
   const stats = { served: 3, refused: 4 };
   const silent: PasswordHasher = { hash() {}, compare() {}, close() {} };
   const names = [
@@ -203,9 +203,9 @@ it('metrics tell of the process and its runtime as far as they are known', async
     return names.filter((name) => text.includes(name));
   };
   expect(await known({})).toEqual([]);
-  expect(await known({ figures: processFigures })).toEqual(names.slice(0, 1));
+  expect(await known({ figures: processMetricReaders })).toEqual(names.slice(0, 1));
   expect(await known({ runtimeFigures })).toEqual([]);
-  expect(await known({ figures: processFigures, runtimeFigures, hasher: { ...silent, stats } })).toEqual(names);
+  expect(await known({ figures: processMetricReaders, runtimeFigures, hasher: { ...silent, stats } })).toEqual(names);
 });
 
 it('a member that was removed has nobody to hand over to, and says once that it ends', async () => {

@@ -8,7 +8,7 @@ import * as rpc from '../../../src/api/gen/methods.ts';
 import type { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { type Backend, type BucketName, bucketNames } from '../../../src/store/backend.ts';
-import { keyValueFields } from '../../../src/store/revlog/format.ts';
+import { readKeyValueFields } from '../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
 import { contentOf, filesOf, type StoredContent, type StoredStore, storedStores } from '../../support/stored-stores.ts';
@@ -56,7 +56,7 @@ function compareIndex(backend: Backend): void {
   const keys = new Map<string, { main: number; tombstone: boolean; lease: bigint }[]>();
   const scan = backend.scan(0, Infinity);
   for (let r = scan.next(); r !== undefined; r = scan.next()) {
-    const { key, lease } = keyValueFields(r.value);
+    const { key, lease } = readKeyValueFields(r.value);
     const name = Buffer.from(key).toString('hex');
     keys.set(name, [...(keys.get(name) ?? []), { main: r.main, tombstone: r.tombstone, lease }]);
   }
@@ -68,7 +68,7 @@ function compareIndex(backend: Backend): void {
     for (const v of versions) {
       const seen = backend.visible(key, v.main);
       expect(seen?.main).toBe(v.tombstone ? undefined : v.main);
-      if (seen !== undefined) expect(keyValueFields(backend.read(seen)).key).toEqual(key);
+      if (seen !== undefined) expect(readKeyValueFields(backend.read(seen)).key).toEqual(key);
     }
     const newest = versions.at(-1)!;
     expect(backend.latest(key)).toMatchObject({ main: newest.main, tombstone: newest.tombstone });

@@ -8,10 +8,10 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { RangeStreamResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, RpcError, type Status } from '../../../src/api/status.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Channel, ClientStream } from '../../../src/wire/channel.ts';
 import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
-import { ErrorCode, Flag, FrameType } from '../../../src/wire/h2/frames.ts';
+import { Http2ErrorCode, Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { frame, type Frame, message, u32 } from '../../conformance/wire/raw.ts';
@@ -78,7 +78,7 @@ describe.each([
   const counted = (count: number): Uint8Array => KV.range.response.encode({ count });
   const answerThree = (stream: ServerHttp2Stream): void => reply(stream, counted(3));
   const three = async (channel: Channel): Promise<void> => {
-    expect((await channel.unary(KV.range, { key: utf8('k') })).count).toBe(3);
+    expect((await channel.unary(KV.range, { key: utf8Bytes('k') })).count).toBe(3);
   };
 
   it('knows how much has come, also while an answer is incomplete', async () => {
@@ -104,7 +104,7 @@ describe.each([
   }
   /** A request of which all has come. */
   const requested = (peer: FramePeer): Promise<true> =>
-    until(() => peer.take().some((f) => f.type === FrameType.data && (f.flags & Flag.endStream) !== 0));
+    until(() => peer.take().some((f) => f.type === Http2FrameType.data && (f.flags & Http2Flag.endStream) !== 0));
 
   interface Heard<Res> {
     readonly messages: Res[];
@@ -120,7 +120,7 @@ describe.each([
     };
     return heard;
   }
-  const watchOf = (key: string): { readonly createRequest: { readonly key: Uint8Array } } => ({ createRequest: { key: utf8(key) } });
+  const watchOf = (key: string): { readonly createRequest: { readonly key: Uint8Array } } => ({ createRequest: { key: utf8Bytes(key) } });
   const framedWatches = (...keys: readonly string[]): Buffer =>
     Buffer.concat(keys.map((key) => message(Watch.watch.request.encode(watchOf(key)))));
 
@@ -133,7 +133,7 @@ describe.each([
   describe('a request', () => {
     it('says who is asked what, and whatever its caller adds', async () => {
       const { peer, place, channel } = await served(answerThree);
-      const request = { key: utf8('abc') };
+      const request = { key: utf8Bytes('abc') };
       const metadata = { token: 'a.1', 'x-bin': '\x00\xff\x80a' };
       expect(await channel.unary(KV.range, request, { metadata })).toMatchObject({ count: 3 });
       await until(() => peer.asked[0]?.whole === true);
@@ -193,7 +193,7 @@ describe.each([
       await until(() => open.peer.asked[0]?.body.length === 105);
       stream.send({ key: Buffer.alloc(99) });
       await until(() => open.peer.asked[0]?.stream.closed === true);
-      expect([heard.status, open.peer.asked[0]?.stream.rstCode]).toEqual([tooLarge, ErrorCode.cancel]);
+      expect([heard.status, open.peer.asked[0]?.stream.rstCode]).toEqual([tooLarge, Http2ErrorCode.cancel]);
       expect(peer.asked.every((a) => a.body.length <= 105)).toBe(true);
     });
   });
@@ -312,7 +312,7 @@ describe.each([
       peer.say(begin(1), data(1, body), ...(broken ? [] : [trailers(1, ['grpc-status', code])]));
       await until(() => heard.ends > 0);
       expect([heard.messages.length, heard.status, heard.ends]).toEqual([count, status, 1]);
-      expect((await peer.heard()).filter((f) => f.type === FrameType.rstStream)).toHaveLength(broken ? 1 : 0);
+      expect((await peer.heard()).filter((f) => f.type === Http2FrameType.rstStream)).toHaveLength(broken ? 1 : 0);
     });
 
     it('that comes with the one at which its call was given up is not told', async () => {
@@ -347,7 +347,7 @@ describe.each([
         message: 'grpc: received message larger than max (101 vs. 100)',
         unsent: false,
       });
-      expect((await peer.heard()).map((f) => [f.type, f.id])).toEqual([[FrameType.rstStream, 3]]);
+      expect((await peer.heard()).map((f) => [f.type, f.id])).toEqual([[Http2FrameType.rstStream, 3]]);
     });
 
     ours('of which nothing is wanted now holds its server back, and tells its end last', async () => {
@@ -361,10 +361,10 @@ describe.each([
       };
       // Before there is a connection.
       stream.pause();
-      await until(() => peer.take().some((f) => f.type === FrameType.headers));
+      await until(() => peer.take().some((f) => f.type === Http2FrameType.headers));
       const large = message(KV.rangeStream.response.encode({ rangeResponse: { kvs: [{ value: Buffer.alloc(300_000) }] } }));
       const windows = (frames: readonly Frame[]): unknown[] =>
-        frames.filter((f) => f.type === FrameType.windowUpdate).map((f) => [f.id, f.payload.readUInt32BE()]);
+        frames.filter((f) => f.type === Http2FrameType.windowUpdate).map((f) => [f.id, f.payload.readUInt32BE()]);
       const state = async (): Promise<unknown[]> => [heard.messages.length, windows(await peer.heard())];
       peer.say(begin(1), data(1, Buffer.concat([large, large])));
       expect(await state()).toEqual([0, []]);
@@ -389,19 +389,19 @@ describe.each([
       const { peer, channel } = await framed();
       const seen: unknown[] = [];
       const codes = [
-        ErrorCode.noError,
-        ErrorCode.protocolError,
-        ErrorCode.refusedStream,
-        ErrorCode.cancel,
-        ErrorCode.enhanceYourCalm,
-        ErrorCode.inadequateSecurity,
-        ErrorCode.http11Required,
+        Http2ErrorCode.noError,
+        Http2ErrorCode.protocolError,
+        Http2ErrorCode.refusedStream,
+        Http2ErrorCode.cancel,
+        Http2ErrorCode.enhanceYourCalm,
+        Http2ErrorCode.inadequateSecurity,
+        Http2ErrorCode.http11Required,
         99,
       ];
       for (const [i, code] of codes.entries()) {
         const call = failure(channel.unary(KV.range, {}));
         await requested(peer);
-        peer.say(frame(FrameType.rstStream, 0, 2 * i + 1, u32(code)));
+        peer.say(frame(Http2FrameType.rstStream, 0, 2 * i + 1, u32(code)));
         const { code: status, message, unsent } = await call;
         seen.push([status, message.replace('stream terminated by RST_STREAM with error code: ', ''), unsent]);
       }
@@ -425,7 +425,7 @@ describe.each([
       const [later, wallLater] = [performance.now() + 60_000, Date.now() + 60_000];
       const now = isOurs ? vi.spyOn(performance, 'now').mockReturnValue(later) : vi.spyOn(Date, 'now').mockReturnValue(wallLater);
       try {
-        peer.say(frame(FrameType.rstStream, 0, 1, u32(ErrorCode.cancel)));
+        peer.say(frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.cancel)));
         expect((await call).code).toBe(Code.DeadlineExceeded);
       } finally {
         now.mockRestore();
@@ -434,7 +434,7 @@ describe.each([
   });
 
   describe('a call that its caller gives up', () => {
-    const isReset = (asked: Asked | undefined): boolean => asked?.stream.closed === true && asked.stream.rstCode === ErrorCode.cancel;
+    const isReset = (asked: Asked | undefined): boolean => asked?.stream.closed === true && asked.stream.rstCode === Http2ErrorCode.cancel;
 
     it('ends at once, here and at the server', async () => {
       const { peer, channel } = await served((stream, n) => {
@@ -511,7 +511,7 @@ describe.each([
       const channel = channelTo(place.address);
       const first = three(channel);
       await requested(old);
-      old.say(frame(FrameType.goaway, 0, 0, u32(1, ErrorCode.noError)));
+      old.say(frame(Http2FrameType.goaway, 0, 0, u32(1, Http2ErrorCode.noError)));
       await until(() => !channel.ready);
       await three(channel);
       expect([place.over, next.asked.length]).toEqual([0, 1]);
@@ -528,7 +528,7 @@ describe.each([
       const { peer, channel } = await framed();
       const call = failure(channel.unary(KV.range, {}));
       await requested(peer);
-      peer.say(frame(FrameType.goaway, 0, 0, u32(0, ErrorCode.noError)));
+      peer.say(frame(Http2FrameType.goaway, 0, 0, u32(0, Http2ErrorCode.noError)));
       expect(await call).toMatchObject({ code: Code.Unavailable, unsent: true });
     });
 
@@ -588,7 +588,7 @@ describe.each([
 
   describe('a channel', () => {
     const told = (frames: readonly Frame[]): unknown[] =>
-      frames.map((f) => [f.type, f.id, f.payload.readUInt32BE(f.type === FrameType.goaway ? 4 : 0)]);
+      frames.map((f) => [f.type, f.id, f.payload.readUInt32BE(f.type === Http2FrameType.goaway ? 4 : 0)]);
 
     it('that is closed ends its calls and its connection in order, and takes no more', async () => {
       const { peer, channel, place } = await framed();
@@ -599,8 +599,8 @@ describe.each([
       expect([await call, channel.ready]).toEqual([{ ...closing, unsent: false }, false]);
       await until(() => place.over === 1);
       expect(told(peer.take()).slice(0, 2)).toEqual([
-        [FrameType.rstStream, 1, ErrorCode.cancel],
-        [FrameType.goaway, 0, ErrorCode.noError],
+        [Http2FrameType.rstStream, 1, Http2ErrorCode.cancel],
+        [Http2FrameType.goaway, 0, Http2ErrorCode.noError],
       ]);
       expect(await failure(channel.unary(KV.range, {}))).toEqual({ ...closing, unsent: true });
       expect(place.sockets).toHaveLength(1);

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { connect as connectTls, createServer as createTlsServer, type ConnectionOptions } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
-import { GatheredReads } from '../../../src/wire/gathered-reads.ts';
+import { SocketReadBatcher } from '../../../src/wire/gathered-reads.ts';
 import { Authority } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { nextTurn } from '../../support/wait.mjs';
@@ -30,7 +30,7 @@ describe.each(['TCP', 'TLS'])('over %s', (kind) => {
     }
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     ends.push(() => server.close());
-    const reads = new GatheredReads(pauseMsMax);
+    const reads = new SocketReadBatcher(pauseMsMax);
     const to = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, onread: reads.onread };
     const socket = kind === 'TCP' ? connect(to) : connectTls({ ...to, ...tls });
     ends.push(() => socket.destroy());

@@ -7,7 +7,7 @@ import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, RpcError, type Status } from '../../../src/api/status.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
-import { ErrorCode, Flag, FrameType } from '../../../src/wire/h2/frames.ts';
+import { Http2ErrorCode, Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { frame, u32 } from '../../conformance/wire/raw.ts';
 import { Authority } from '../../support/certificates.ts';
@@ -216,7 +216,7 @@ describe('a deadline', () => {
     vi.advanceTimersByTime(1);
     await until(() => failed.error !== undefined && peer.asked[0]?.stream.closed === true);
     expect(failed.error).toMatchObject({ code: Code.DeadlineExceeded, message: 'context deadline exceeded', unsent: false });
-    expect([failed.error?.cause, peer.asked[0]?.stream.rstCode]).toEqual([undefined, ErrorCode.cancel]);
+    expect([failed.error?.cause, peer.asked[0]?.stream.rstCode]).toEqual([undefined, Http2ErrorCode.cancel]);
   });
 
   it('may be farther away than a timer reaches', async () => {
@@ -254,12 +254,12 @@ describe('a deadline', () => {
 });
 
 describe('pings', () => {
-  const pong = frame(FrameType.ping, Flag.ack, 0, Buffer.alloc(8));
+  const pong = frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8));
   async function pinged(more: Partial<ChannelOptions>): Promise<{ peer: FramePeer; channel: Channel; pings: () => Promise<number> }> {
     const peer = new FramePeer();
     const { channel } = await open([peer.greet], more);
     await channel.connect();
-    const pings = async (): Promise<number> => (await peer.heard()).filter((f) => f.type === FrameType.ping).length;
+    const pings = async (): Promise<number> => (await peer.heard()).filter((f) => f.type === Http2FrameType.ping).length;
     return { peer, channel, pings };
   }
   /** How many pings come in so many ms. */
@@ -296,7 +296,7 @@ describe('pings', () => {
     const { peer, channel, pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     expect(await within(12_000, pings)).toBe(1);
     const before = channel.bytesRead;
-    peer.say(frame(FrameType.windowUpdate, 0, 0, u32(1)));
+    peer.say(frame(Http2FrameType.windowUpdate, 0, 0, u32(1)));
     await until(() => channel.bytesRead !== before);
     vi.advanceTimersByTime(3_000);
     expect(channel.ready).toBe(true);
@@ -318,13 +318,13 @@ describe('pings', () => {
     const { peer, channel, pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     const periods: number[] = [];
     const goaways: readonly (readonly [number, string])[] = [
-      [ErrorCode.enhanceYourCalm, 'too many calls'],
-      [ErrorCode.noError, 'too_many_pings'],
-      [ErrorCode.enhanceYourCalm, 'too_many_pings'],
-      [ErrorCode.enhanceYourCalm, 'too_many_pings'],
+      [Http2ErrorCode.enhanceYourCalm, 'too many calls'],
+      [Http2ErrorCode.noError, 'too_many_pings'],
+      [Http2ErrorCode.enhanceYourCalm, 'too_many_pings'],
+      [Http2ErrorCode.enhanceYourCalm, 'too_many_pings'],
     ];
     for (const [code, text] of goaways) {
-      peer.say(frame(FrameType.goaway, 0, 0, Buffer.concat([u32(0, code), Buffer.from(text)])));
+      peer.say(frame(Http2FrameType.goaway, 0, 0, Buffer.concat([u32(0, code), Buffer.from(text)])));
       await until(() => !channel.ready);
       await channel.connect();
       let waited = 0;

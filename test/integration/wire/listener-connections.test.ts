@@ -6,12 +6,12 @@ import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { Code } from '../../../src/api/status.ts';
 import { silentLog } from '../../../src/base/log.ts';
-import { HandlerTable } from '../../../src/wire/call.ts';
-import { FrameType, preface } from '../../../src/wire/h2/frames.ts';
+import { GrpcHandlerTable } from '../../../src/wire/call.ts';
+import { Http2FrameType, http2Preface } from '../../../src/wire/h2/frames.ts';
 import type { HttpRequest, HttpResponse } from '../../../src/wire/http.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
-import { Listener, type ListenerOptions, type ListenerTls, peerOfSocket } from '../../../src/wire/listener.ts';
+import { ClientListener, type ClientListenerOptions, type ListenerTls, socketPeerInfo } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { parseFrames } from '../../conformance/wire/raw.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
@@ -21,7 +21,7 @@ import { until } from '../../support/wait.mjs';
 import { type Client, dial as dialPort, get, settled } from './peers.ts';
 
 let clock: FakeClock;
-let listener: Listener;
+let listener: ClientListener;
 let asked: { readonly request: HttpRequest; readonly response: HttpResponse }[];
 let faults: unknown[];
 const ends: (() => unknown)[] = [];
@@ -34,10 +34,10 @@ afterEach(async () => {
 });
 
 /** `/wait…` is left to the test; anything else is answered with its path. */
-async function listen(limits: Partial<WireLimits> = {}, more: Partial<ListenerOptions> = {}, path?: string): Promise<void> {
-  const made = new Listener({
+async function listen(limits: Partial<WireLimits> = {}, more: Partial<ClientListenerOptions> = {}, path?: string): Promise<void> {
+  const made = new ClientListener({
     grpc: new GrpcServer({
-      table: new HandlerTable(),
+      table: new GrpcHandlerTable(),
       limits: { ...defaultWireLimits, ...limits },
       clock,
       onHandlerError: (error) => faults.push(error),
@@ -161,15 +161,15 @@ describe('the first bytes of a connection', () => {
 
   it('tell HTTP/2 from HTTP/1.1, in whatever pieces they come', async () => {
     await listen();
-    const [whole, pieces, old] = [dial(preface.toString('latin1')), dial('PRI * HTTP/2.0\r\n\r\nSM'), dial('P')];
+    const [whole, pieces, old] = [dial(http2Preface.toString('latin1')), dial('PRI * HTTP/2.0\r\n\r\nSM'), dial('P')];
     await until(() => whole.said !== '');
-    expect(typesOf(whole)[0]).toBe(FrameType.settings);
+    expect(typesOf(whole)[0]).toBe(Http2FrameType.settings);
     await settled();
     expect([pieces.said, old.said]).toEqual(['', '']);
     pieces.socket.write('\r\n\r\n');
     old.socket.write('OST /b HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n');
     await until(() => pieces.said !== '' && old.said !== '');
-    expect([typesOf(pieces)[0], old.said.endsWith('/b is here')]).toEqual([FrameType.settings, true]);
+    expect([typesOf(pieces)[0], old.said.endsWith('/b is here')]).toEqual([Http2FrameType.settings, true]);
   });
 
   it.each([false, true])('may be a request written by hand, with line feeds alone (HTTP/1.1 only: %s)', async (http1Only) => {
@@ -197,7 +197,7 @@ describe('the first bytes of a connection', () => {
 
   it('lead to no HTTP/2 where it is not served', async () => {
     await listen({}, { http1Only: true });
-    const client = dial(preface.toString('latin1'));
+    const client = dial(http2Preface.toString('latin1'));
     await until(() => client.over);
     expect(client.said === '' || client.said.startsWith('HTTP/1.1 400')).toBe(true);
     expect(await isServed()).toBe(true);
@@ -312,7 +312,7 @@ describe('who is at the other end', () => {
     ['one that was not verified', { ...certificate({ CN: 'a' }), authorized: false }, { commonName: undefined }],
     ['none', { ...certificate({}), getPeerCertificate: () => ({}) }, { commonName: undefined }],
   ])('%s', (_what, socket, peer) => {
-    expect(peerOfSocket(socket as Duplex)).toMatchObject({ ...peer, viaGateway: false });
+    expect(socketPeerInfo(socket as Duplex)).toMatchObject({ ...peer, viaGateway: false });
   });
 });
 
@@ -329,7 +329,7 @@ describe('with TLS', () => {
   });
 
   const keyPair = (pair: Pair): { cert: Buffer; key: Buffer } => ({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) });
-  const secure = (more: Partial<ListenerTls> = {}, over: Partial<ListenerOptions> = {}): Promise<void> =>
+  const secure = (more: Partial<ListenerTls> = {}, over: Partial<ClientListenerOptions> = {}): Promise<void> =>
     listen({}, { tls: { options: { ...keyPair(own), requestCert: true, rejectUnauthorized: false }, ...more }, ...over });
   interface Talk {
     readonly socket: TLSSocket;

@@ -8,11 +8,11 @@ import { silentLog } from '../../../src/base/log.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { TlsFiles, type TlsFilesOptions } from '../../../src/host/tls-files.ts';
 import { PeerClient } from '../../../src/server/peer/peer-client.ts';
-import { HandlerTable } from '../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../src/wire/call.ts';
 import type { ChannelTls } from '../../../src/wire/channel-options.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { Listener, type ListenerOptions } from '../../../src/wire/listener.ts';
+import { ClientListener, type ClientListenerOptions } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
@@ -22,7 +22,7 @@ const place = scratch();
 const authority = new Authority(`${place.dir}/ca`);
 const stranger = new Authority(`${place.dir}/stranger`, 'stranger');
 const own = authority.issue('own', { san: 'IP:127.0.0.1' });
-const open: Listener[] = [];
+const open: ClientListener[] = [];
 afterEach(async () => {
   for (const l of open.splice(0)) await l.close(0);
 });
@@ -47,9 +47,9 @@ function files(pair: Pair, over: Partial<TlsFilesOptions> = {}): TlsFiles {
   });
 }
 
-async function listen(options: Partial<ListenerOptions>): Promise<Listener> {
-  const listener = new Listener({
-    grpc: new GrpcServer({ table: new HandlerTable(), limits: defaultWireLimits, clock: new RealClock() }),
+async function listen(options: Partial<ClientListenerOptions>): Promise<ClientListener> {
+  const listener = new ClientListener({
+    grpc: new GrpcServer({ table: new GrpcHandlerTable(), limits: defaultWireLimits, clock: new RealClock() }),
     http: (request, response) => {
       let body = '';
       request.onData = (chunk) => (body += Buffer.from(chunk).toString());

@@ -1,7 +1,7 @@
 /** Ports where a test decides about each connection, and HTTP/2 servers that say what it wants: by node:http2, or frame by frame. */
 import { createServer as createHttp2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { Flag, FrameType } from '../../../src/wire/h2/frames.ts';
+import { Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
 import { block, frame, type Frame, message, parseFrames, preface } from '../../conformance/wire/raw.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -131,7 +131,7 @@ export class FramePeer {
     socket.on('data', (chunk: Buffer) => {
       if (socket === this.#socket) this.#read(chunk);
     });
-    this.say(frame(FrameType.settings, 0, 0));
+    this.say(frame(Http2FrameType.settings, 0, 0));
   };
 
   say(...frames: readonly Buffer[]): void {
@@ -140,14 +140,14 @@ export class FramePeer {
 
   /** What has come since the last look; SETTINGS and what concerns the whole connection's window are left out. */
   take(): Frame[] {
-    const ours = (f: Frame): boolean => f.type !== FrameType.settings && !(f.type === FrameType.windowUpdate && f.id === 0);
+    const ours = (f: Frame): boolean => f.type !== Http2FrameType.settings && !(f.type === Http2FrameType.windowUpdate && f.id === 0);
     return this.#frames.splice(0).filter(ours);
   }
 
   /** The same, once the client has read all that was said. */
   async heard(): Promise<Frame[]> {
     const asked = ++this.#asks;
-    this.say(frame(FrameType.ping, 0, 0, probe));
+    this.say(frame(Http2FrameType.ping, 0, 0, probe));
     await until(() => this.#answers >= asked);
     return this.take();
   }
@@ -162,7 +162,7 @@ export class FramePeer {
     const { frames, rest } = parseFrames(this.#rest);
     this.#rest = rest;
     for (const f of frames) {
-      if (f.type === FrameType.ping && f.flags === Flag.ack) this.#answers++;
+      if (f.type === Http2FrameType.ping && f.flags === Http2Flag.ack) this.#answers++;
       else this.#frames.push(f);
     }
   }
@@ -173,8 +173,8 @@ const probe = Buffer.from('are here');
 /** Headers that stand before messages. */
 export const begin = (id: number): Buffer =>
   frame(
-    FrameType.headers,
-    Flag.endHeaders,
+    Http2FrameType.headers,
+    Http2Flag.endHeaders,
     id,
     block([
       [':status', '200'],
@@ -183,10 +183,10 @@ export const begin = (id: number): Buffer =>
   );
 /** What ends an answer. */
 export const trailers = (id: number, ...fields: readonly (readonly [string, string])[]): Buffer =>
-  frame(FrameType.headers, Flag.endHeaders | Flag.endStream, id, block(fields));
+  frame(Http2FrameType.headers, Http2Flag.endHeaders | Http2Flag.endStream, id, block(fields));
 /** Bytes of a body, in frames of at most so many. */
 export function data(id: number, bytes: Uint8Array, most = 16_384): Buffer {
   const frames: Buffer[] = [];
-  for (let at = 0; at < bytes.length; at += most) frames.push(frame(FrameType.data, 0, id, bytes.subarray(at, at + most)));
+  for (let at = 0; at < bytes.length; at += most) frames.push(frame(Http2FrameType.data, 0, id, bytes.subarray(at, at + most)));
   return Buffer.concat(frames);
 }

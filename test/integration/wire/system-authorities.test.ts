@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { systemAuthorities } from '../../../src/wire/system-authorities.ts';
+import { loadSystemCAs } from '../../../src/wire/system-authorities.ts';
 import { scratch } from '../../support/member.ts';
 
 const place = scratch();
@@ -21,7 +21,7 @@ it('the machine’s authorities are those that Go programs find', () => {
   writeFileSync(join(dir, 'b'), block('three'));
   writeFileSync(join(other, 'c'), block('four'));
   mkdirSync(join(dir, 'no-file'));
-  const of = (env: Record<string, string>): string | undefined => systemAuthorities(env);
+  const of = (env: Record<string, string>): string | undefined => loadSystemCAs(env);
   const both = `${block('one')}\n${block('two')}`;
   expect(of({ SSL_CERT_FILE: one })).toBe(both);
   expect(of({ SSL_CERT_FILE: one, SSL_CERT_DIR: `${dir}:/nowhere:${other}` })).toBe(`${both}\n${block('three')}\n${block('four')}`);

@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { RequestOp } from '../../../src/api/gen/etcdserverpb.ts';
 import { KV, Maintenance } from '../../../src/api/gen/methods.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import type { LineState } from '../../../src/commands/backup/continuous/line-state.ts';
-import { parsePiece, parsePieceName, pieceBytes, type PieceName, pieceName } from '../../../src/commands/backup/continuous/piece.ts';
+import type { BackupChainState } from '../../../src/commands/backup/continuous/line-state.ts';
+import { parseSegmentFile, parseSegmentName, encodeSegmentFile, type ParsedSegmentName, formatSegmentName } from '../../../src/commands/backup/continuous/piece.ts';
 import * as signals from '../../../src/commands/process/signals.ts';
-import { hashKv, realTool } from '../../../src/commands/util/offline.ts';
+import { computeOfflineHashKv, createOfflineToolContext } from '../../../src/commands/util/offline.ts';
 import { Authority } from '../../support/certificates.ts';
 import { commandLine } from '../../support/command-line.ts';
 import { freePorts, MemberProcess, oneMember, program, reference, run, scratch } from '../../support/member.ts';
@@ -78,7 +78,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const dataDir = join(place.dir, `restored-${++restored}`);
     const made = await commandLine(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], { cwd: place.dir });
     expect(made.code, made.stderr).toBe(0);
-    const { hash, hashRevision } = await hashKv(realTool(0), dataDir, 0);
+    const { hash, hashRevision } = await computeOfflineHashKv(createOfflineToolContext(0), dataDir, 0);
     return { hash, revision: hashRevision };
   }
 
@@ -88,7 +88,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const next = random(seed);
     const below = (n: number): number => Math.floor(next() * n);
     const leases: bigint[] = [];
-    const put = (): Init<RequestOp> => ({
+    const put = (): MessageInit<RequestOp> => ({
       requestPut: {
         key: Buffer.from(`put/${below(20)}`),
         value: Buffer.alloc(below(300), below(256)),
@@ -96,7 +96,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
       },
     });
     /** Keys that are written and deleted in one transaction differ, unless these are in two branches: the server wants that. */
-    const transaction = (): Init<RequestOp>[] => {
+    const transaction = (): MessageInit<RequestOp>[] => {
       const puts = new Map(Array.from({ length: below(6) }, put).map((op) => [String(op.requestPut?.key), op]));
       const from = below(12);
       const removed = { requestDeleteRange: { key: Buffer.from(`gone/${from}`), rangeEnd: Buffer.from(`gone/${from + below(3)}z`) } };
@@ -202,7 +202,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
   it('takes the last changes also when it is stopped as it starts', async () => {
     await (await follow()).end('SIGTERM');
     await client.put('newest', 'latest');
-    const signal = vi.spyOn(signals, 'stopSignal').mockReturnValue(AbortSignal.abort());
+    const signal = vi.spyOn(signals, 'createStopSignal').mockReturnValue(AbortSignal.abort());
     const words = ['backup', 'run', '--to=place', '--continuous'];
     const { code, stderr } = await commandLine(words, { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     signal.mockRestore();
@@ -355,14 +355,14 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
       expect(await following.end('SIGTERM'), following.told).toBe(0);
     }
     const dir = join(place.dir, 'pruned');
-    const files = readdirSync(dir).flatMap((name) => parsePieceName(name) ?? []);
-    const pieces = revisions.map((revision) => files.find(({ to }) => to === revision) as PieceName);
-    const [, second, third] = pieces.map(({ name }) => parsePiece(readFileSync(join(dir, name)), name));
+    const files = readdirSync(dir).flatMap((name) => parseSegmentName(name) ?? []);
+    const pieces = revisions.map((revision) => files.find(({ to }) => to === revision) as ParsedSegmentName);
+    const [, second, third] = pieces.map(({ name }) => parseSegmentFile(readFileSync(join(dir, name)), name));
     // A run puts pieces together, and the last backup may be in the middle of one.
     const bodies = [second, third].map((piece) => piece?.body as Buffer);
     writeFileSync(
-      join(dir, pieceName({ ...(pieces[2] as PieceName), from: revisions[1] as number })),
-      pieceBytes(bodies, third?.note as LineState, undefined),
+      join(dir, formatSegmentName({ ...(pieces[2] as ParsedSegmentName), from: revisions[1] as number })),
+      encodeSegmentFile(bodies, third?.note as BackupChainState, undefined),
     );
     for (const { name } of pieces) rmSync(join(dir, name));
     const past = await commandLine(['history', 'pruned', '--from=pruned'], { cwd: place.dir });

@@ -6,9 +6,9 @@ import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
-import { cluster as stateOf } from '../../../src/console/methods/cluster.ts';
-import type { Question } from '../../../src/console/methods/question.ts';
-import { NetworkAccess } from '../../../src/console/network-access.ts';
+import { handleClusterState as stateOf } from '../../../src/console/methods/cluster.ts';
+import type { ConsoleRequest } from '../../../src/console/methods/question.ts';
+import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
@@ -225,8 +225,8 @@ describe.each(kinds)('with %s finds', { timeout: 180_000 }, (kind) => {
 
 it('the console finds two members that have lost each other while all serve', { timeout: 120_000 }, async () => {
   const c = (cluster = await ProcessCluster.start({ ...many('tsetcd', 3), network: true }));
-  const access = new NetworkAccess({ endpoints: c.members.map((m) => m.endpoint), connect: connectHttp2 });
-  const question = { access, clock: new RealClock(), signal: new AbortController().signal } as unknown as Question<'cluster'>;
+  const access = new NetworkClusterAccess({ endpoints: c.members.map((m) => m.endpoint), connect: connectHttp2 });
+  const question = { access, clock: new RealClock(), signal: new AbortController().signal } as unknown as ConsoleRequest<'cluster'>;
   const kinds = async (): Promise<string> => (await stateOf(question)).findings.map((f) => f.kind).join();
   try {
     expect(await kinds()).toBe('');

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { byLog, entriesBeyond, type Survivor } from '../../../src/server/offline/survivor.ts';
+import { compareByNewestLog, countDivergentEntries, type SurvivingMember } from '../../../src/server/offline/survivor.ts';
 import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, MemberProcess, program, reference, run } from '../../support/member.ts';
@@ -123,7 +123,7 @@ it.each(kinds)('a cluster of %s that moved while the member was away is left alo
 });
 
 describe('of several logs', () => {
-  const log = (...terms: readonly number[]): Survivor => ({
+  const log = (...terms: readonly number[]): SurvivingMember => ({
     ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
     lastTerm: terms.at(-1) ?? 0,
     lastIndex: terms.length,
@@ -131,9 +131,9 @@ describe('of several logs', () => {
   });
   it('the highest term counts, then the length; what only others have is counted', () => {
     const [old, short, long] = [log(1, 1, 2, 2, 2, 2), log(1, 1, 3), log(1, 1, 3, 3)];
-    expect([old, short, long].sort(byLog)).toEqual([long, short, old]);
-    expect(entriesBeyond(long, old)).toBe(4);
-    expect(entriesBeyond(long, short)).toBe(0);
-    expect(entriesBeyond(long, long)).toBe(0);
+    expect([old, short, long].sort(compareByNewestLog)).toEqual([long, short, old]);
+    expect(countDivergentEntries(long, old)).toBe(4);
+    expect(countDivergentEntries(long, short)).toBe(0);
+    expect(countDivergentEntries(long, long)).toBe(0);
   });
 });

@@ -8,8 +8,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect, op, stm, type Client } from '../../../src/client/index.ts';
-import { quote, toBytes } from '../../../src/commands/text/quote.ts';
-import { unquote } from '../../../src/commands/cli/words.ts';
+import { quote, argumentToBytes } from '../../../src/commands/text/quote.ts';
+import { unquoteWord } from '../../../src/commands/cli/words.ts';
 import { oneMember, program, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 
@@ -213,7 +213,7 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     const fields = get('-w', 'fields')
       .toString()
       .matchAll(/^"(?:Key|Value)" : (".*")$/gm);
-    expect(Array.from(fields, (m) => Buffer.from(toBytes(unquote(m[1] ?? ''))).toString('base64'))).toEqual(wanted.flat());
+    expect(Array.from(fields, (m) => Buffer.from(argumentToBytes(unquoteWord(m[1] ?? ''))).toString('base64'))).toEqual(wanted.flat());
   });
 
   it('through arguments and script variables', async () => {

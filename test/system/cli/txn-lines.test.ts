@@ -8,14 +8,14 @@ import { expect, it } from 'vitest';
 import { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { CommandError } from '../../../src/commands/process/exit.ts';
 import { readTxn } from '../../../src/commands/kv/txn-syntax.ts';
-import { fromBytes, toBytes } from '../../../src/commands/text/quote.ts';
+import { bytesToArgument, argumentToBytes } from '../../../src/commands/text/quote.ts';
 import { reference, top } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 
 const file = join(top, 'test/data/commands/txn-lines.jsonl');
 
 interface Recorded {
-  /** Standard input; bytes that are no UTF-8 as `fromBytes` writes them. */
+  /** Standard input; bytes that are no UTF-8 as `bytesToArgument` writes them. */
   readonly input: string;
   readonly exit: number;
   /** The request that was sent, in base64; absent when there was none. */
@@ -154,10 +154,10 @@ async function record(etcdctl: string, inputs: readonly string[]): Promise<Recor
   for (const input of inputs) {
     last = undefined;
     const child = spawn(etcdctl, ['--endpoints', `127.0.0.1:${port}`, 'txn'], { stdio: ['pipe', 'ignore', 'ignore'], timeout: 20_000 });
-    child.stdin.on('error', () => undefined).end(toBytes(input));
+    child.stdin.on('error', () => undefined).end(argumentToBytes(input));
     const exit = await new Promise<number>((resolve) => child.once('close', (code) => resolve(code ?? ended)));
     const request = last as Buffer | undefined;
-    out.push({ input: fromBytes(toBytes(input)), exit, ...(request === undefined ? {} : { request: request.toString('base64') }) });
+    out.push({ input: bytesToArgument(argumentToBytes(input)), exit, ...(request === undefined ? {} : { request: request.toString('base64') }) });
   }
   server.forceShutdown();
   return out;

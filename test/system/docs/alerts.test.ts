@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import type { Entry } from '../../../src/commands/backup/catalogue.ts';
-import { JobStatus } from '../../../src/commands/backup/job-status.ts';
+import type { Manifest } from '../../../src/commands/backup/catalogue.ts';
+import { BackupJobStatus } from '../../../src/commands/backup/job-status.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
 import { top } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
@@ -33,8 +33,8 @@ const table = new SeriesTable();
 const last = 120;
 memberForAll(async (member) => {
   const clock = { wall: () => 1e12 };
-  const job = new JobStatus(clock, { everyMs: 3_600_000, isContinuous: false });
-  job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Entry);
+  const job = new BackupJobStatus(clock, { everyMs: 3_600_000, isContinuous: false });
+  job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Manifest);
   for (let at = 0; at <= last; at += 60) {
     await member.client.put('a', String(at));
     table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);

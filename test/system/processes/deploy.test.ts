@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
-import { flagTable } from '../../../src/server/config/flag-table.ts';
+import { serverFlagTable } from '../../../src/server/config/flag-table.ts';
 import { freePorts, MemberProcess, program, run, scratch, top } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -76,7 +76,7 @@ it('has a configuration file that a member starts with', async () => {
   }
   // What is commented out is right as well.
   const whole = parse(text.replace(/^# (?=[a-z-]+-transport-security:|  [a-z]|listen-metrics-urls:)/gm, '')) as Record<string, unknown>;
-  const known = new Set(flagTable.map((flag) => flag.key));
+  const known = new Set(serverFlagTable.map((flag) => flag.key));
   const keys = Object.entries(whole).flatMap(([key, value]) =>
     typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.keys(value).map((inner) => `${key}.${inner}`) : [key],
   );

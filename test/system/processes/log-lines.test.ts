@@ -1,7 +1,7 @@
 // Lines of a real etcd 3.7.1 that a member writes too, with their fields: start, compaction, defragmentation, snapshot, auth, elections, a stop.
 import { afterEach, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { type MemberProcess, oneMember, program, run } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
@@ -49,8 +49,8 @@ it('of one member', { timeout: 120_000 }, async () => {
   await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
   await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
   await client.call(rpc.Auth.roleAdd, { name: 'r' });
-  await client.call(rpc.Auth.roleGrantPermission, { name: 'r', perm: { permType: 2, key: utf8('secret'), rangeEnd: utf8('secreu') } });
-  await client.call(rpc.Auth.roleRevokePermission, { role: 'r', key: utf8('secret'), rangeEnd: utf8('secreu') });
+  await client.call(rpc.Auth.roleGrantPermission, { name: 'r', perm: { permType: 2, key: utf8Bytes('secret'), rangeEnd: utf8Bytes('secreu') } });
+  await client.call(rpc.Auth.roleRevokePermission, { role: 'r', key: utf8Bytes('secret'), rangeEnd: utf8Bytes('secreu') });
   await client.call(rpc.Auth.roleDelete, { role: 'r' });
   await client.call(rpc.Auth.userChangePassword, { name: 'root', password: 'another-password' });
   await client.call(rpc.Auth.userRevokeRole, { name: 'root', role: 'root' });

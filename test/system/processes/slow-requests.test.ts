@@ -1,7 +1,7 @@
 // What the log tells of slow requests: fields and numbers as etcd 3.7.1 gives them, but for the keys, of which only the lengths are shown.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { type MemberProcess, oneMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -40,7 +40,7 @@ it('a put, a range, a delete, a txn and another call', async () => {
   await client.put('foo2', 'bar2');
 
   from = member.log.length;
-  const answer = await client.call(rpc.KV.range, { key: utf8('foo'), rangeEnd: utf8('fop'), limit: 1 });
+  const answer = await client.call(rpc.KV.range, { key: utf8Bytes('foo'), rangeEnd: utf8Bytes('fop'), limit: 1 });
   expect(answer.count).toBe(2);
   const range = await stats(from, '/etcdserverpb.KV/Range');
   expect(counts(range)).toEqual([0, 12, 2, 'key_size:3 range_end_size:3 limit:1']);
@@ -60,7 +60,7 @@ it('a put, a range, a delete, a txn and another call', async () => {
   from = member.log.length;
   await client.call(rpc.KV.txn, {
     compare: [],
-    success: [{ requestRange: { key: utf8('foo') } }, { requestRange: { key: utf8('foo2'), countOnly: true } }],
+    success: [{ requestRange: { key: utf8Bytes('foo') } }, { requestRange: { key: utf8Bytes('foo2'), countOnly: true } }],
     failure: [],
   });
   expect(counts(await stats(from, '/etcdserverpb.KV/Txn')).slice(0, 3)).toEqual([2, 17, 0]);
@@ -69,11 +69,11 @@ it('a put, a range, a delete, a txn and another call', async () => {
   expect(slowTxn?.['request']).toBe('compare:0 success:<request_range:{key_size:3} request_range:{key_size:4 count_only:true}> failure:<>');
 
   from = member.log.length;
-  await client.call(rpc.KV.txn, { compare: [], success: [{ requestPut: { key: utf8('a'), value: utf8('b') } }], failure: [] });
+  await client.call(rpc.KV.txn, { compare: [], success: [{ requestPut: { key: utf8Bytes('a'), value: utf8Bytes('b') } }], failure: [] });
   expect(counts(await stats(from, '/etcdserverpb.KV/Txn')).slice(0, 3)).toEqual([1, 8, 0]);
 
   from = member.log.length;
-  await client.call(rpc.KV.deleteRange, { key: utf8('foo'), rangeEnd: utf8('fop') });
+  await client.call(rpc.KV.deleteRange, { key: utf8Bytes('foo'), rangeEnd: utf8Bytes('fop') });
   expect(counts(await stats(from, '/etcdserverpb.KV/DeleteRange'))).toEqual([0, 10, 2, 'key_size:3 range_end_size:3']);
 
   from = member.log.length;
@@ -83,13 +83,13 @@ it('a put, a range, a delete, a txn and another call', async () => {
 
 it('reads and writes that fail', async () => {
   let from = member.log.length;
-  await client.call(rpc.KV.range, { key: utf8('foo'), revision: 1_000_000 }).catch(() => undefined);
+  await client.call(rpc.KV.range, { key: utf8Bytes('foo'), revision: 1_000_000 }).catch(() => undefined);
   const [read] = await lines(from, 'apply request took too long', (l) => l['prefix'] === 'read-only range ');
   expect(read).toMatchObject({ response: '', error: 'etcdserver: mvcc: required revision is a future revision' });
   expect(await stats(from, '/etcdserverpb.KV/Range')).toMatchObject({ 'response count': 0, 'response size': 0 });
 
   from = member.log.length;
-  await client.call(rpc.KV.put, { key: utf8('x'), value: utf8('y'), lease: 119n }).catch(() => undefined);
+  await client.call(rpc.KV.put, { key: utf8Bytes('x'), value: utf8Bytes('y'), lease: 119n }).catch(() => undefined);
   const [write] = await lines(from, 'failed to apply request');
   expect(Object.keys(write ?? {}).slice(4)).toEqual(['took', 'request', 'response', 'error']);
   expect(write).toMatchObject({ response: '', error: 'etcdserver: requested lease not found' });

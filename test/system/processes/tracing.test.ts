@@ -6,14 +6,14 @@ import { TraceService } from '../../../src/api/gen/otlp-collector.ts';
 import type { KeyValue } from '../../../src/api/gen/otlp-common.ts';
 import type { Span } from '../../../src/api/gen/otlp-trace.ts';
 import { Code } from '../../../src/api/status.ts';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { HandlerTable } from '../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../src/wire/call.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { Listener } from '../../../src/wire/listener.ts';
+import { ClientListener } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { type MemberProcess, oneMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
@@ -34,7 +34,7 @@ interface Collector {
 }
 
 async function collector(): Promise<Collector> {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const spans: Span[] = [];
   const state = { spans, resource: [] as readonly KeyValue[], broken: false, calls: 0 };
   table.addUnary(TraceService.export, (call) => {
@@ -53,7 +53,7 @@ async function collector(): Promise<Collector> {
     call.reply({ partialSuccess: undefined });
   });
   const grpc = new GrpcServer({ table, limits: defaultWireLimits, clock });
-  const listener = new Listener({ grpc, http: (_request, response) => response.end(''), log: silentLog });
+  const listener = new ClientListener({ grpc, http: (_request, response) => response.end(''), log: silentLog });
   const server: Server = createServer((socket) => listener.accept(socket));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   undo.push(async () => {
@@ -93,12 +93,12 @@ it('sends the spans of sampled calls, from the client down to WAL and apply', { 
   const member = await traced(sink.port);
   const channel = channelTo(member);
   // Not sampled: no parent says so, and the rate is 0. Nor is one whose parent says no.
-  await channel.unary(KV.put, { key: utf8('silent'), value: utf8('1') });
+  await channel.unary(KV.put, { key: utf8Bytes('silent'), value: utf8Bytes('1') });
   const unsampled = { metadata: { traceparent: `00-${'1'.repeat(32)}-b7ad6b7169203331-00` } };
-  await channel.unary(KV.put, { key: utf8('silent'), value: utf8('1') }, unsampled);
-  await channel.unary(KV.put, { key: utf8('k'), value: utf8('v') }, sampled);
-  await channel.unary(KV.range, { key: utf8('k') }, sampled);
-  await expect(channel.unary(KV.range, { key: utf8('k'), revision: 99 }, sampled)).rejects.toThrow('future revision');
+  await channel.unary(KV.put, { key: utf8Bytes('silent'), value: utf8Bytes('1') }, unsampled);
+  await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') }, sampled);
+  await channel.unary(KV.range, { key: utf8Bytes('k') }, sampled);
+  await expect(channel.unary(KV.range, { key: utf8Bytes('k'), revision: 99 }, sampled)).rejects.toThrow('future revision');
   await channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 }, sampled);
   const renewals = channel.stream(Lease.leaseKeepAlive, sampled);
   await new Promise<void>((resolve) => {
@@ -110,12 +110,12 @@ it('sends the spans of sampled calls, from the client down to WAL and apply', { 
   const ranges = channel.stream(KV.rangeStream, sampled);
   await new Promise<void>((resolve) => {
     ranges.onMessage = (): void => resolve();
-    ranges.send({ key: utf8('k'), limit: 5 });
+    ranges.send({ key: utf8Bytes('k'), limit: 5 });
     ranges.halfClose();
   });
   const stream = channel.stream(Watch.watch, sampled);
   const created = new Promise<void>((resolve) => (stream.onMessage = (): void => resolve()));
-  stream.send({ createRequest: { key: utf8('w') } });
+  stream.send({ createRequest: { key: utf8Bytes('w') } });
   await created;
   stream.cancel();
   await until('the watch to end in the metrics', async () => {
@@ -184,7 +184,7 @@ it('says who it is', { timeout: 120_000 }, async () => {
     ...['--distributed-tracing-sampling-rate', '1000000'],
   );
   expect(member.log).toContain('distributed tracing setup enabled');
-  await channelTo(member).unary(KV.put, { key: utf8('k'), value: utf8('v') });
+  await channelTo(member).unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') });
   await until('a span', () => sink.spans.length > 0);
   expect(attribute(sink.resource, 'service.name')).toBe('store');
   expect(attribute(sink.resource, 'service.instance.id')).toBe('instance-1');
@@ -198,11 +198,11 @@ it('serves on while the collector fails, and stops in order', { timeout: 120_000
   const member = await traced(sink.port, '--distributed-tracing-sampling-rate', '1000000');
   const channel = channelTo(member);
   for (let i = 0; i < 30; i++)
-    await Promise.all(Array.from({ length: 50 }, () => channel.unary(KV.put, { key: utf8('k'), value: utf8('v') })));
+    await Promise.all(Array.from({ length: 50 }, () => channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') })));
   await until('failed exports', () => sink.calls > 3);
   const lines = member.log.split('\n').filter((l) => l.includes('failed to export spans'));
   expect(lines).toHaveLength(1);
-  await channel.unary(KV.put, { key: utf8('k'), value: utf8('v') });
+  await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') });
   expect((await member.stop()).signal).toBe('SIGTERM');
 });
 
@@ -211,8 +211,8 @@ it('serves without a collector', { timeout: 120_000 }, async () => {
   for (const fn of undo.splice(0).reverse()) await fn();
   const member = await traced(gone.port, '--distributed-tracing-sampling-rate', '1000000');
   const channel = channelTo(member);
-  await channel.unary(KV.put, { key: utf8('k'), value: utf8('v') });
+  await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') });
   await until('a line about it', () => member.log.includes('failed to export spans'));
-  await channel.unary(KV.put, { key: utf8('k'), value: utf8('v') });
+  await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') });
   expect((await member.stop()).signal).toBe('SIGTERM');
 });

@@ -5,7 +5,7 @@ import { cpSync, existsSync, rmSync } from 'node:fs';
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { utf8 } from '../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { type Disk, DiskError, type DiskOp, type DiskThread } from '../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../src/base/log.ts';
@@ -13,7 +13,7 @@ import { Code, connect, type EtcdError, rpc } from '../../../src/client/index.ts
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { RealDisk } from '../../../src/host/real-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
-import { settleDatabase } from '../../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from '../../../src/server/bootstrap/database-file.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
 import { freePorts, oneMember, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
@@ -171,9 +171,9 @@ describe('the data directory (D-14, F-12)', () => {
     const clock = new RealClock();
     const disk: Disk = new RealDisk();
     // The stop has left etcd's file in the store's place.
-    expect(settleDatabase(disk, `${dir}/member/snap`)).toBe('store');
+    expect(reconcileDatabaseFile(disk, `${dir}/member/snap`)).toBe('store');
     const backend = openBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir: `${dir}/member/snap/db` });
-    backend.put('cluster', utf8('clusterVersion'), utf8('3.8.0'));
+    backend.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes('3.8.0'));
     await backend.close();
     expect(await refused(dir)).toEqual({ status: 20, error: expect.stringContaining('invalid downgrade') as string });
     await member.start();

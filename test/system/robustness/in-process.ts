@@ -8,11 +8,11 @@ import { Client } from '../../../src/client/index.ts';
 import { PasswordWorker } from '../../../src/host/password-worker.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { RealRandom } from '../../../src/host/real-random.ts';
-import { parseTokenOptions } from '../../../src/server/auth/token-options.ts';
-import { buildConfig } from '../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../src/server/config/options.ts';
+import { parseAuthTokenOptions } from '../../../src/server/auth/token-options.ts';
+import { buildServerConfig } from '../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../src/server/config/options.ts';
 import { startServer } from '../../../src/server/server.ts';
-import { makeTokens } from '../../../src/server/auth/make-tokens.ts';
+import { createTokenProvider } from '../../../src/server/auth/make-tokens.ts';
 
 export interface Running {
   readonly client: Client;
@@ -38,7 +38,7 @@ export async function startOn(
     '--listen-peer-urls=http://127.0.0.1:0',
     ...(options.args ?? []),
   ];
-  const { config } = buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles }));
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles }));
   const clock = new RealClock();
   const random = new RealRandom();
   let failed: (error: Error) => void = () => undefined;
@@ -50,7 +50,7 @@ export async function startOn(
     random,
     log: silentLog,
     hasher: new PasswordWorker(),
-    tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
+    tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
     runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
     listen: false,
     onFatal: failed,

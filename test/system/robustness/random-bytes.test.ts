@@ -11,8 +11,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { methods } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
-import { revokedSerials } from '../../../src/host/crl.ts';
-import { examine, issueCertificate, makeAuthority } from '../../../src/commands/cert/certificates.ts';
+import { parseRevokedSerials } from '../../../src/host/crl.ts';
+import { inspectCertificate, issueCertificate, createCa } from '../../../src/commands/cert/certificates.ts';
 import { messageToJson } from '../../../src/server/http/proto-json.ts';
 import { block, frame, grpcFields, message, parseFrames, preface, u32 } from '../../conformance/wire/raw.ts';
 import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
@@ -106,7 +106,7 @@ function mutated(r: SeededRandom, from: Uint8Array): Buffer {
 beforeAll(async () => {
   mkdirSync(pki);
   const made = { days: 30, nowMs: Date.now(), force: true };
-  await makeAuthority(pki, { name: 'random', ...made });
+  await createCa(pki, { name: 'random', ...made });
   await issueCertificate(pki, { name: 'm', commonName: 'm', purpose: 'member', hosts: ['localhost', '127.0.0.1'], ...made });
   writeFileSync(join(place.dir, 'jwt'), secret);
   const [clientPort = 0, peerPort = 0, port = 0] = await freePorts(3);
@@ -308,9 +308,9 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
       const bytes = mutated(r, der);
       const text = `-----BEGIN CERTIFICATE-----\n${bytes.toString('base64')}\n-----END CERTIFICATE-----\n`;
       writeFileSync(file, r.float() < 0.8 ? text : mutated(r, pem));
-      expect(() => examine({ ...options, certFile: file, nowMs: Date.now() })).not.toThrow();
+      expect(() => inspectCertificate({ ...options, certFile: file, nowMs: Date.now() })).not.toThrow();
       try {
-        revokedSerials(mutated(r, bytes));
+        parseRevokedSerials(mutated(r, bytes));
       } catch (error) {
         expect((error as Error).message).toMatch(/^x509|larger/);
       }

@@ -3,14 +3,14 @@ import { afterEach, expect, it } from 'vitest';
 import { type Log, type LogFields, silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { Client, rpc } from '../../../src/client/index.ts';
-import { writtenAt } from '../../../src/client/written.ts';
+import { fetchRevisionTimesAndUsers } from '../../../src/client/written.ts';
 import { PasswordWorker } from '../../../src/host/password-worker.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { RealRandom } from '../../../src/host/real-random.ts';
-import { makeTokens } from '../../../src/server/auth/make-tokens.ts';
-import { parseTokenOptions } from '../../../src/server/auth/token-options.ts';
-import { buildConfig } from '../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../src/server/config/options.ts';
+import { createTokenProvider } from '../../../src/server/auth/make-tokens.ts';
+import { parseAuthTokenOptions } from '../../../src/server/auth/token-options.ts';
+import { buildServerConfig } from '../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../src/server/config/options.ts';
 import { type RunningServer, startServer } from '../../../src/server/server.ts';
 import { freePorts } from '../../support/member.ts';
 import { PeerNet } from '../../support/peer-net.ts';
@@ -68,7 +68,7 @@ class Place {
       '--advertise-client-urls=http://127.0.0.1:0',
       ...this.#args,
     ];
-    const { config } = buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles }));
+    const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles }));
     const server = await startServer({
       config,
       disk,
@@ -76,7 +76,7 @@ class Place {
       random,
       log,
       hasher: new PasswordWorker(),
-      tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
+      tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
       runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
       listen: true,
       sizes: {
@@ -155,7 +155,7 @@ it('a member that joins knows when the changes were made that it gets after the 
   await until('the transfer', () => joiner.disk.stat('data/member/snap/tmp-store') !== undefined);
   const revision = (await from.put('meanwhile', 'x')).header?.revision ?? 0;
   const timeIn = async (client: Client): Promise<number | undefined> =>
-    (await writtenAt(client, Buffer.from('meanwhile'), [revision], { timeoutMs: 5000 })).get(revision)?.time?.getTime();
+    (await fetchRevisionTimesAndUsers(client, Buffer.from('meanwhile'), [revision], { timeoutMs: 5000 })).get(revision)?.time?.getTime();
   const { client } = await starting;
   expect(await until('the time', () => timeIn(client))).toBe(await timeIn(from));
 }, 60_000);

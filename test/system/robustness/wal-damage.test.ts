@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { connect } from '../../../src/client/index.ts';
-import { SegmentReader } from '../../../src/server/wal/segment-reader.ts';
+import { WalSegmentReader } from '../../../src/server/wal/segment-reader.ts';
 import { WalError } from '../../../src/server/wal/errors.ts';
 import { freePorts, oneMember, program, scratch, type MemberProcess } from '../../support/member.ts';
 import { diskOf, readTree, startOn } from './in-process.ts';
@@ -34,7 +34,7 @@ describe('the WAL of a killed member', () => {
     await member.stop('SIGKILL');
     files = readTree(member.options.dataDir);
     const disk = diskOf(files);
-    const reader = new SegmentReader(disk.open(`data/${segment}`, { write: false }), { crc: 0, isLast: true });
+    const reader = new WalSegmentReader(disk.open(`data/${segment}`, { write: false }), { crc: 0, isLast: true });
     do offsets.push(reader.offset);
     while (reader.next() === 'record');
     // Of the reserved space a little is enough.

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { CorruptError } from '../../../src/store/backend.ts';
+import { StoreCorruptError } from '../../../src/store/backend.ts';
 import { Model, compare, drawOp, drive, open, settle, turns } from '../../unit/store/revlog/harness.ts';
 import type { Op } from '../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -97,7 +97,7 @@ function flipAll(image: Image, ops: readonly Op[], only: (name: string) => boole
         else tally.same++;
         backend.abandon();
       } catch (error) {
-        if (!(error instanceof CorruptError))
+        if (!(error instanceof StoreCorruptError))
           throw new Error(`${name}: byte ${bit >> 3}, bit ${bit & 7} of ${bytes.length}`, { cause: error });
         expect(error.path).toContain(dir);
         tally.refused++;
@@ -173,7 +173,7 @@ describe('lost files', () => {
           compare(backend, modelAt(ops, ops.length), new SeededRandom(1));
           backend.abandon();
         } catch (error) {
-          expect(error).toBeInstanceOf(CorruptError);
+          expect(error).toBeInstanceOf(StoreCorruptError);
           refused++;
         }
       }

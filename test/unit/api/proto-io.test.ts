@@ -1,10 +1,10 @@
 // The wire format at its borders: what other programs may write, though our codecs never do, and what nobody may.
 import { describe, expect, it } from 'vitest';
 import { PutRequest, TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import { DecodeError, Reader, recursionDepthMax, uint64Of, Writer } from '../../../src/api/proto-io.ts';
+import { ProtoDecodeError, ProtoReader, protoNestingDepthMax, uint64FromHalves, ProtoWriter } from '../../../src/api/proto-io.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
-const reader = (hex: string): Reader => new Reader(bytes(hex));
+const reader = (hex: string): ProtoReader => new ProtoReader(bytes(hex));
 /** −1 as ten bytes. */
 const allOnes = 'ff'.repeat(9) + '01';
 
@@ -42,15 +42,15 @@ describe('a field that is not known', () => {
     ['a number of eleven bytes', `08 ${'ff'.repeat(10)}01`, 'variable length integer overflow'],
   ])('is refused: %s', (_, hex, message) => {
     const r = reader(hex);
-    expect(() => r.skip(r.varint32())).toThrow(new DecodeError(message));
+    expect(() => r.skip(r.varint32())).toThrow(new ProtoDecodeError(message));
   });
 
   it('may be as many groups in one another as messages', () => {
-    const nested = (n: number): Reader => reader('0b'.repeat(n) + '0c'.repeat(n));
-    const deepest = nested(recursionDepthMax);
+    const nested = (n: number): ProtoReader => reader('0b'.repeat(n) + '0c'.repeat(n));
+    const deepest = nested(protoNestingDepthMax);
     deepest.skip(deepest.varint32());
-    expect(deepest.pos).toBe(2 * recursionDepthMax);
-    const deeper = nested(recursionDepthMax + 1);
+    expect(deepest.pos).toBe(2 * protoNestingDepthMax);
+    const deeper = nested(protoNestingDepthMax + 1);
     expect(() => deeper.skip(deeper.varint32())).toThrow('message nesting too deep');
   });
 });
@@ -69,10 +69,10 @@ describe('numbers', () => {
   });
 
   it('follow one another', () => {
-    const w = new Writer(1);
+    const w = new ProtoWriter(1);
     const values = [0, 1, 127, 128, 300, 2 ** 31, 2 ** 40, -1, -(2 ** 40)];
     for (const v of values) w.int64(v);
-    const r = new Reader(w.finish());
+    const r = new ProtoReader(w.finish());
     expect(values.map(() => r.int64())).toEqual(values);
     const ones = reader('00 01 00 01 00 01 00 7f');
     expect([
@@ -90,18 +90,18 @@ describe('numbers', () => {
   it('of 64 bits are whole at every length', () => {
     for (let bits = 1n; bits <= 64n; bits++) {
       for (const v of [2n ** bits - 1n, 2n ** (bits - 1n)]) {
-        const w = new Writer(1);
+        const w = new ProtoWriter(1);
         w.bigint64(v);
         const encoded = w.finish();
         expect(encoded).toHaveLength(Math.max(1, Math.ceil(v.toString(2).length / 7)));
-        expect(new Reader(encoded).bigUint64()).toBe(v);
-        expect(new Reader(encoded).bigInt64()).toBe(BigInt.asIntN(64, v));
+        expect(new ProtoReader(encoded).bigUint64()).toBe(v);
+        expect(new ProtoReader(encoded).bigInt64()).toBe(BigInt.asIntN(64, v));
         if (v > 2n ** 53n) continue;
-        expect(new Reader(encoded).int64()).toBe(Math.min(Number(v), Number.MAX_SAFE_INTEGER));
-        expect(new Reader(encoded).uint64()).toBe(Math.min(Number(v), Number.MAX_SAFE_INTEGER));
+        expect(new ProtoReader(encoded).int64()).toBe(Math.min(Number(v), Number.MAX_SAFE_INTEGER));
+        expect(new ProtoReader(encoded).uint64()).toBe(Math.min(Number(v), Number.MAX_SAFE_INTEGER));
       }
     }
-    expect(uint64Of(0xffffffff, 0xfffffffe)).toBe(2n ** 64n - 2n);
+    expect(uint64FromHalves(0xffffffff, 0xfffffffe)).toBe(2n ** 64n - 2n);
     expect(() => reader(`${'ff'.repeat(9)}02`).bigUint64()).toThrow('overflow');
   });
 
@@ -123,12 +123,12 @@ describe('numbers', () => {
   });
 
   it('of a fixed length come back', () => {
-    const w = new Writer(1);
+    const w = new ProtoWriter(1);
     w.fixed32(0xfedcba98);
     w.fixed32(-1);
     w.fixed64(2n ** 63n + 5n);
     w.fixed64(-1n);
-    const r = new Reader(w.finish());
+    const r = new ProtoReader(w.finish());
     expect([r.fixed32(), r.fixed32(), r.fixed64(), r.fixed64()]).toEqual([0xfedcba98, 2 ** 32 - 1, 2n ** 63n + 5n, 2n ** 64n - 1n]);
     expect(() => r.fixed32()).toThrow('unexpected EOF');
   });
@@ -138,14 +138,14 @@ describe('lengths', () => {
   it.each([0, 41, 42, 43, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152])(
     'a body of %i bytes, written before its length is known',
     (n) => {
-      const w = new Writer(1);
+      const w = new ProtoWriter(1);
       w.varint32(7);
       const mark = w.beginMessage();
       const given = Buffer.alloc(n, '0123456789a');
       w.raw(given);
       w.endMessage(mark);
       w.varint32(8);
-      const r = new Reader(w.finish());
+      const r = new ProtoReader(w.finish());
       expect(r.varint32()).toBe(7);
       const body = r.bytes();
       expect([body.length, given.equals(body), r.varint32(), r.pos]).toEqual([n, true, 8, r.buf.length]);
@@ -154,17 +154,17 @@ describe('lengths', () => {
 
   it.each(['a', 'ü', '€', '\u{1F600}'])('a text of many %s', (letter) => {
     for (let n = 0; n < 140; n++) {
-      const w = new Writer(1);
+      const w = new ProtoWriter(1);
       w.string(letter.repeat(n));
       w.varint32(8);
-      const r = new Reader(w.finish());
+      const r = new ProtoReader(w.finish());
       expect([r.string(), r.varint32()]).toEqual([letter.repeat(n), 8]);
     }
   });
 
   it('of a message inside another are held to: a field may not run past its end', () => {
     // Field 2 (success), one byte long, with a field of two bytes in it.
-    expect(() => TxnRequest.decode(bytes('12 01 1a 00'))).toThrow(DecodeError);
+    expect(() => TxnRequest.decode(bytes('12 01 1a 00'))).toThrow(ProtoDecodeError);
     expect(() => TxnRequest.decode(bytes('12 05 1a 00'))).toThrow('unexpected EOF');
     expect(() => reader('01 ff').string()).toThrow('string field contains invalid UTF-8');
   });
@@ -173,7 +173,7 @@ describe('lengths', () => {
 describe('a buffer', () => {
   const euros = '€'.repeat(50);
 
-  it.each<[string, number, (w: Writer) => unknown]>([
+  it.each<[string, number, (w: ProtoWriter) => unknown]>([
     ['32 bits', 5, (w) => w.varint32(2 ** 32 - 1)],
     ['a number', 10, (w) => w.int64(-1)],
     ['an id', 10, (w) => w.bigint64(-1n)],
@@ -183,11 +183,11 @@ describe('a buffer', () => {
     ['a text', 5 + 3 * euros.length, (w) => w.string(euros)],
     ['the length of a message', 1, (w) => w.beginMessage()],
   ])('stays as it is while there is room for %s, and grows when there is not', (_, n, write) => {
-    const w = new Writer(n);
+    const w = new ProtoWriter(n);
     write(w);
     expect(w.buf).toHaveLength(n);
     const written = w.finish();
-    const small = new Writer(n - 1 || 1);
+    const small = new ProtoWriter(n - 1 || 1);
     if (n === 1) small.raw(Uint8Array.of(5));
     write(small);
     expect(small.buf.length).toBeGreaterThanOrEqual(n);
@@ -195,7 +195,7 @@ describe('a buffer', () => {
   });
 
   it('at least doubles, so that bytes are not moved again and again', () => {
-    const w = new Writer(100);
+    const w = new ProtoWriter(100);
     w.raw(new Uint8Array(100).fill(7));
     w.varint32(8);
     expect(w.buf).toHaveLength(200);
@@ -205,17 +205,17 @@ describe('a buffer', () => {
   });
 
   it('has room for a length that takes more bytes than expected', () => {
-    const w = new Writer(201);
+    const w = new ProtoWriter(201);
     const mark = w.beginMessage();
     w.raw(new Uint8Array(200).fill(9));
     w.endMessage(mark);
-    expect(new Reader(w.finish()).bytes()).toEqual(Buffer.alloc(200, 9));
+    expect(new ProtoReader(w.finish()).bytes()).toEqual(Buffer.alloc(200, 9));
   });
 });
 
 it('messages beside one another are no nesting', () => {
-  const compare = Array.from({ length: recursionDepthMax + 1 }, () => ({ key: Buffer.from('k') }));
-  expect(TxnRequest.decode(TxnRequest.encode({ compare })).compare).toHaveLength(recursionDepthMax + 1);
+  const compare = Array.from({ length: protoNestingDepthMax + 1 }, () => ({ key: Buffer.from('k') }));
+  expect(TxnRequest.decode(TxnRequest.encode({ compare })).compare).toHaveLength(protoNestingDepthMax + 1);
 });
 
 it('a text is kept whole, also with the mark of its byte order', () => {

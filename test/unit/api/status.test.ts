@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { Code, codeName, errors, RpcError, statusText } from '../../../src/api/status.ts';
+import { Code, grpcCodeName, errors, RpcError, formatGrpcStatus } from '../../../src/api/status.ts';
 
 it('codes have the names that Go gives them', () => {
-  expect([0, 5, 16, 17, -1].map(codeName)).toEqual(['OK', 'NotFound', 'Unauthenticated', 'Code(17)', 'Code(-1)']);
-  expect(statusText(errors.memberNotFound)).toBe('rpc error: code = NotFound desc = etcdserver: member not found');
+  expect([0, 5, 16, 17, -1].map(grpcCodeName)).toEqual(['OK', 'NotFound', 'Unauthenticated', 'Code(17)', 'Code(-1)']);
+  expect(formatGrpcStatus(errors.memberNotFound)).toBe('rpc error: code = NotFound desc = etcdserver: member not found');
 });
 
 it('an error is a status, and may have been sent unless it says otherwise', () => {

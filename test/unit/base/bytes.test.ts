@@ -4,11 +4,11 @@ import {
   compareBytes,
   copyBytes,
   equalBytes,
-  fromLatin1,
-  latin1,
+  latin1ToBytes,
+  bytesToLatin1,
   prefixEnd,
-  sortTexts,
-  utf8,
+  sortStringsByUtf8,
+  utf8Bytes,
   utf8Text,
 } from '../../../src/base/bytes.ts';
 
@@ -23,15 +23,15 @@ it.each([
   ['\xff\xff', '\0'],
   ['', '\0'],
 ])('keys with the prefix %j end at %j', (prefix, end) => {
-  const before = fromLatin1(prefix);
-  expect(latin1(prefixEnd(before))).toBe(end);
-  expect(latin1(before)).toBe(prefix);
+  const before = latin1ToBytes(prefix);
+  expect(bytesToLatin1(prefixEnd(before))).toBe(end);
+  expect(bytesToLatin1(before)).toBe(prefix);
 });
 
 it('keys are ordered by unsigned bytes, the shorter first', () => {
   const keys = ['', 'a', 'a\0', 'ab', 'b', '\x7f', '\x80', '\xff'];
-  expect(keys.toReversed().map(fromLatin1).sort(compareBytes).map(latin1)).toEqual(keys);
-  expect([equalBytes(utf8('ab'), utf8('ab')), equalBytes(utf8('ab'), utf8('ac')), equalBytes(utf8('ab'), utf8('a'))]).toEqual([
+  expect(keys.toReversed().map(latin1ToBytes).sort(compareBytes).map(bytesToLatin1)).toEqual(keys);
+  expect([equalBytes(utf8Bytes('ab'), utf8Bytes('ab')), equalBytes(utf8Bytes('ab'), utf8Bytes('ac')), equalBytes(utf8Bytes('ab'), utf8Bytes('a'))]).toEqual([
     true,
     false,
     false,
@@ -39,8 +39,8 @@ it('keys are ordered by unsigned bytes, the shorter first', () => {
 });
 
 it('texts are ordered by their UTF-8 bytes, with characters beyond U+FFFF last', () => {
-  expect(sortTexts(['b', '\u{1f600}', '\uffee', 'é', 'a'])).toEqual(['a', 'b', 'é', '\uffee', '\u{1f600}']);
-  expect(sortTexts(['b', 'a', ''])).toEqual(['', 'a', 'b']);
+  expect(sortStringsByUtf8(['b', '\u{1f600}', '\uffee', 'é', 'a'])).toEqual(['a', 'b', 'é', '\uffee', '\u{1f600}']);
+  expect(sortStringsByUtf8(['b', 'a', ''])).toEqual(['', 'a', 'b']);
 });
 
 it('a copy and a view are what they say', () => {
@@ -53,5 +53,5 @@ it('a copy and a view are what they say', () => {
     [9, 3],
   ]);
   expect(asBuffer(view)).toBe(view);
-  expect([utf8Text(utf8('ü€').subarray(2)), latin1(part)]).toEqual(['€', '\t\x03']);
+  expect([utf8Text(utf8Bytes('ü€').subarray(2)), bytesToLatin1(part)]).toEqual(['€', '\t\x03']);
 });

@@ -1,7 +1,7 @@
 // What is said of a certificate that OpenSSL refused, which refusals are looked at again, and what came along with one.
 import type { X509Certificate } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { chainWords, deservesSecondLook, nameFault, presentedWith } from '../../../src/base/certificate-chain.ts';
+import { opensslErrorToGoText, shouldReverifyByGoRules, hostnameMismatchText, peerCertificateChain } from '../../../src/base/certificate-chain.ts';
 
 const now = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
 const certificate = (more: object): X509Certificate => more as unknown as X509Certificate;
@@ -11,12 +11,12 @@ it.each([
   ['CERT_HAS_EXPIRED', now, 'current time 2026-01-02T03:04:05Z is after 2026-01-02T00:00:00Z'],
   ['CERT_NOT_YET_VALID', Date.UTC(2025, 11, 31), 'current time 2025-12-31T00:00:00Z is before 2026-01-01T00:00:00Z'],
 ])('%s names the time', (code, at, words) => {
-  expect(chainWords(code, valid, at)).toBe(`x509: certificate has expired or is not yet valid: ${words}`);
+  expect(opensslErrorToGoText(code, valid, at)).toBe(`x509: certificate has expired or is not yet valid: ${words}`);
 });
 
 it('a time that is none is unknown; other refusals have words of their own', () => {
-  expect(chainWords('CERT_HAS_EXPIRED', certificate({ validFrom: 'x', validTo: 'x' }), now)).toContain(' is after unknown');
-  expect(['INVALID_CA', 'PATH_LENGTH_EXCEEDED', 'CERT_SIGNATURE_FAILURE', undefined].map((code) => chainWords(code, valid, now))).toEqual([
+  expect(opensslErrorToGoText('CERT_HAS_EXPIRED', certificate({ validFrom: 'x', validTo: 'x' }), now)).toContain(' is after unknown');
+  expect(['INVALID_CA', 'PATH_LENGTH_EXCEEDED', 'CERT_SIGNATURE_FAILURE', undefined].map((code) => opensslErrorToGoText(code, valid, now))).toEqual([
     'x509: invalid certificate authority in the chain',
     'x509: invalid certificate authority in the chain',
     'x509: certificate signed by unknown authority',
@@ -33,27 +33,27 @@ it('what Go judges otherwise is looked at again', () => {
     'CERT_REVOKED',
     undefined,
   ];
-  expect(codes.map(deservesSecondLook)).toEqual([true, true, true, false, false, false]);
+  expect(codes.map(shouldReverifyByGoRules)).toEqual([true, true, true, false, false, false]);
 });
 
 it('a chain is followed from each to the next, not round and round', () => {
   const root = certificate({ issuerCertificate: undefined });
   const middle = certificate({ issuerCertificate: root });
-  expect(presentedWith(certificate({ issuerCertificate: middle }))).toEqual([middle, root]);
-  expect(presentedWith(root)).toEqual([]);
+  expect(peerCertificateChain(certificate({ issuerCertificate: middle }))).toEqual([middle, root]);
+  expect(peerCertificateChain(root)).toEqual([]);
   const circle = { issuerCertificate: undefined as unknown };
   circle.issuerCertificate = circle;
-  expect(presentedWith(certificate(circle))).toHaveLength(20);
+  expect(peerCertificateChain(certificate(circle))).toHaveLength(20);
 });
 
 it('a name that a certificate does not stand for is told beside those that it does', () => {
   const host = { name: 'h', isAddress: false };
   const address = { name: '10.0.0.1', isAddress: true };
   const both = certificate({ subjectAltName: 'DNS:a, DNS:b, IP Address:10.0.0.2', subject: 'CN=h' });
-  expect(nameFault(both, host)).toBe('x509: certificate is valid for a, b, not h');
-  expect(nameFault(both, address)).toBe('x509: certificate is valid for 10.0.0.2, not 10.0.0.1');
+  expect(hostnameMismatchText(both, host)).toBe('x509: certificate is valid for a, b, not h');
+  expect(hostnameMismatchText(both, address)).toBe('x509: certificate is valid for 10.0.0.2, not 10.0.0.1');
   const addresses = certificate({ subjectAltName: 'IP Address:10.0.0.2', subject: 'O=x\nCN=h' });
   const neither = 'x509: certificate is not valid for any names, but wanted to match h';
-  expect([nameFault(addresses, host), nameFault(certificate({ subject: 'O=x' }), host)]).toEqual([neither, neither]);
-  expect(nameFault(certificate({ subject: 'O=x\nCN=h' }), host)).toContain('relies on legacy Common Name field');
+  expect([hostnameMismatchText(addresses, host), hostnameMismatchText(certificate({ subject: 'O=x' }), host)]).toEqual([neither, neither]);
+  expect(hostnameMismatchText(certificate({ subject: 'O=x\nCN=h' }), host)).toContain('relies on legacy Common Name field');
 });

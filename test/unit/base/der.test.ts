@@ -1,6 +1,6 @@
 // Values within values: what is cut off, has no length or a tag of several bytes is none.
 import { expect, it } from 'vitest';
-import { derChildren, derValueAt } from '../../../src/base/der.ts';
+import { parseDerChildren, parseDerValue } from '../../../src/base/der.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 const long = (n: number): string => 'ab'.repeat(n);
@@ -20,21 +20,21 @@ it.each<[string, string, object | undefined]>([
   ['a length that is cut off', '04 82 01', undefined],
   ['a tag alone', '02', undefined],
   ['nothing', '', undefined],
-])('%s', (_, hex, value) => expect(derValueAt(bytes(hex), 0, bytes(hex).length)).toEqual(value));
+])('%s', (_, hex, value) => expect(parseDerValue(bytes(hex), 0, bytes(hex).length)).toEqual(value));
 
 it('a value ends where the one around it does', () => {
   const der = bytes('ff 02 01 05 ff');
-  expect(derValueAt(der, 1, 4)).toEqual({ tag: 2, start: 1, from: 3, to: 4 });
-  for (const end of [3, 2]) expect(derValueAt(der, 1, end)).toBeUndefined();
-  expect(derValueAt(bytes('04 82 00 01 05'), 0, 3)).toBeUndefined();
+  expect(parseDerValue(der, 1, 4)).toEqual({ tag: 2, start: 1, from: 3, to: 4 });
+  for (const end of [3, 2]) expect(parseDerValue(der, 1, end)).toBeUndefined();
+  expect(parseDerValue(bytes('04 82 00 01 05'), 0, 3)).toBeUndefined();
 });
 
 it('all values within another are told, or none when one is broken', () => {
   const der = bytes('30 05 0500 020105');
-  expect(derChildren(der, { from: 2, to: 7 })).toEqual([
+  expect(parseDerChildren(der, { from: 2, to: 7 })).toEqual([
     { tag: 5, start: 2, from: 4, to: 4 },
     { tag: 2, start: 4, from: 6, to: 7 },
   ]);
-  expect(derChildren(der, { from: 2, to: 2 })).toEqual([]);
-  expect(derChildren(der, { from: 2, to: 6 })).toBeUndefined();
+  expect(parseDerChildren(der, { from: 2, to: 2 })).toEqual([]);
+  expect(parseDerChildren(der, { from: 2, to: 6 })).toBeUndefined();
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { formatDuration, parseDuration, readDuration } from '../../../src/base/duration.ts';
+import { formatDuration, parseDuration, parseDurationOrError } from '../../../src/base/duration.ts';
 
 describe('durations as Go has them', () => {
   it.each([
@@ -54,5 +54,5 @@ it.each([
   ['1.2.3s', 'missing unit in duration "1.2.3s"'],
   ['2562048h', 'invalid duration "2562048h"'],
 ])('of %j it says in Go’s words what is wrong', (text, what) => {
-  expect(readDuration(text)).toBe(`time: ${what}`);
+  expect(parseDurationOrError(text)).toBe(`time: ${what}`);
 });

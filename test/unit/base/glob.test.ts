@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { globPrefix, matchesGlob, parseGlob } from '../../../src/base/glob.ts';
+import { globLiteralPrefix, matchesGlob, parseGlob } from '../../../src/base/glob.ts';
 
 const matches = (pattern: string, text: string): boolean => matchesGlob(parseGlob(pattern), text);
 
@@ -57,7 +57,7 @@ describe('glob', () => {
         const pattern = pieces.join('');
         const source = pattern.replace(/\*\*|\*|\?/g, (m) => (m === '**' ? '.*' : m === '*' ? '[^/]*' : '[^/]'));
         expect(matches(pattern, subject)).toBe(new RegExp(`^${source}$`).test(subject));
-        if (matches(pattern, subject)) expect(subject.startsWith(globPrefix(pattern))).toBe(true);
+        if (matches(pattern, subject)) expect(subject.startsWith(globLiteralPrefix(pattern))).toBe(true);
       }),
       { seed: 22, numRuns: 2_000 },
     );
@@ -72,7 +72,7 @@ describe('glob', () => {
     ['a\\', 'a\\'],
     ['*', ''],
     ['', ''],
-  ])('matches of %j begin with %j', (pattern, prefix) => expect(globPrefix(pattern)).toBe(prefix));
+  ])('matches of %j begin with %j', (pattern, prefix) => expect(globLiteralPrefix(pattern)).toBe(prefix));
 
   it('takes no longer for a pattern made to take long', () => {
     expect(matches(`${'*a'.repeat(50)}b`, 'a'.repeat(2_000))).toBe(false);

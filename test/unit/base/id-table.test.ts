@@ -1,9 +1,9 @@
 // Tables and queues for what comes and goes often, against Map and array.
 import { expect, test } from 'vitest';
-import { IdTable } from '../../../src/base/id-table.ts';
+import { IntMap } from '../../../src/base/id-table.ts';
 import { Queue } from '../../../src/base/queue.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { Roster } from '../../../src/base/roster.ts';
+import { HandleList } from '../../../src/base/roster.ts';
 
 test.each([
   ['streams', (n: number) => 2 * n + 1],
@@ -12,7 +12,7 @@ test.each([
   ['the largest', (n: number) => Number.MAX_SAFE_INTEGER - n],
 ] as const)('a table holds what a Map holds: %s', (_, keyOf) => {
   const random = new SeededRandom(3);
-  const table = new IdTable<string>();
+  const table = new IntMap<string>();
   const model = new Map<number, string>();
   for (let i = 0; i < 16_000; i++) {
     // It fills and empties in waves.
@@ -37,7 +37,7 @@ test.each([
 });
 
 test('a table keeps what stays while others come and go', () => {
-  const table = new IdTable<number>();
+  const table = new IntMap<number>();
   table.set(1, 1);
   let gone = true;
   for (let id = 3; id < 100_000; id += 2) {
@@ -66,7 +66,7 @@ test('a queue gives what was put in, in order', () => {
 });
 
 test('a roster lists who is on it in the order of their coming', () => {
-  const roster = new Roster<string>();
+  const roster = new HandleList<string>();
   const numbers = ['a', 'b', 'c', 'd'].map((name) => roster.add(name));
   expect(roster.delete(numbers[1] as number)).toBe(true);
   expect(roster.delete(numbers[1] as number)).toBe(false);

@@ -69,7 +69,7 @@ it('values that are asked for are those of the moment', () => {
   }));
   const made = new Histogram([2]);
   made.observe(2);
-  registry.familyOf('m', 'Ms.', 'kind', { x: made, y: new Histogram([]) });
+  registry.registerHistograms('m', 'Ms.', 'kind', { x: made, y: new Histogram([]) });
   now = 4;
   expect(samples(registry)).toEqual([
     'a_total 4',

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { patternSort, patternSortSteps } from '../../../src/base/pattern-sort.ts';
+import { pdqsort, pdqsortIncrementally } from '../../../src/base/pattern-sort.ts';
 
 const recorded = JSON.parse(readFileSync(join(import.meta.dirname, '../../data/base/sort.json'), 'utf8')) as [
   number,
@@ -17,14 +17,14 @@ it.each(recorded)('%i elements of %i values, descending: %s', (length, values, d
     x = (Math.imul(x, 1664525) + 1013904223) >>> 0;
     return { value: (x >>> 16) % values, i };
   });
-  patternSort(list, descending ? (a, b) => b.value < a.value : (a, b) => a.value < b.value);
+  pdqsort(list, descending ? (a, b) => b.value < a.value : (a, b) => a.value < b.value);
   expect(list.reduce((h, e) => Math.imul(h ^ e.i, 16777619) >>> 0, 2166136261)).toBe(hash);
 });
 
 it('sorts what defeats a plain quicksort', () => {
   const list = Array.from({ length: 5000 }, (_, i) => (i % 2 === 0 ? i : 5000 - i));
   const organ = [...list].sort((a, b) => a - b);
-  patternSort(list, (a, b) => a < b);
+  pdqsort(list, (a, b) => a < b);
   expect(list).toEqual(organ);
 });
 
@@ -35,7 +35,7 @@ it('ends in order and in time also for an adversary, who makes the worst of each
   const worth = new Array<number>(n).fill(gas);
   let [solid, candidate] = [0, 0];
   const list = Array.from({ length: n }, (_, i) => i);
-  patternSort(list, (a, b) => {
+  pdqsort(list, (a, b) => {
     if (worth[a] === gas && worth[b] === gas) worth[a === candidate ? a : b] = solid++;
     if (worth[a] === gas) candidate = a;
     else if (worth[b] === gas) candidate = b;
@@ -43,7 +43,7 @@ it('ends in order and in time also for an adversary, who makes the worst of each
   });
   let comparisons = 0;
   const again = [...worth];
-  patternSort(again, (a, b) => {
+  pdqsort(again, (a, b) => {
     comparisons++;
     return a < b;
   });
@@ -62,7 +62,7 @@ it.each([
   const list = Array.from({ length: 50_000 }, (_, i) => valueOf(i));
   const sorted = [...list].sort((a, b) => a - b);
   let [comparisons, most] = [0, 0];
-  const steps = patternSortSteps(list, (a, b) => {
+  const steps = pdqsortIncrementally(list, (a, b) => {
     most = Math.max(most, ++comparisons);
     return a < b;
   });

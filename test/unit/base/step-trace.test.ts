@@ -1,15 +1,15 @@
 // The line of a request that took long: which steps it shows, and when they were.
 import { expect, it } from 'vitest';
 import type { Log } from '../../../src/base/log.ts';
-import { logTrace, type StepTrace, wallTime } from '../../../src/base/step-trace.ts';
+import { logTraceIfSlow, type SlowRequestTrace, formatLogTimestamp } from '../../../src/base/step-trace.ts';
 
 const lines: Record<string, unknown>[] = [];
 const log = { info: (_: string, fields: Record<string, unknown>) => lines.push(fields), drops: () => false } as unknown as Log;
 /** The monotonic clock began at 1 s past midnight. */
 const clock = { mono: () => 5000, wall: () => Date.UTC(2026, 0, 1) + 6000 };
-function told(trace: Partial<StepTrace>): Record<string, unknown> | undefined {
+function told(trace: Partial<SlowRequestTrace>): Record<string, unknown> | undefined {
   lines.length = 0;
-  logTrace(log, clock, { operation: 'range', detail: [], startMs: 1000, endMs: 1120, steps: [], ...trace });
+  logTraceIfSlow(log, clock, { operation: 'range', detail: [], startMs: 1000, endMs: 1120, steps: [], ...trace });
   return lines[0];
 }
 
@@ -48,5 +48,5 @@ it('the line has what it was, when, and a number of its own', () => {
 });
 
 it('moments have microseconds', () => {
-  expect(wallTime(Date.UTC(2026, 0, 1) + 7.0625)).toBe('2026-01-01T00:00:00.007062Z');
+  expect(formatLogTimestamp(Date.UTC(2026, 0, 1) + 7.0625)).toBe('2026-01-01T00:00:00.007062Z');
 });

@@ -1,11 +1,11 @@
 // The longest time of each kind of work, since the last reading.
 import { expect, it } from 'vitest';
-import { TurnTimes } from '../../../src/base/turn-times.ts';
+import { EventLoopBlockTimes } from '../../../src/base/turn-times.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 it('tells the longest time of each kind of work, and begins anew with each reading', () => {
   const clock = new FakeClock({ startMs: 1000 });
-  const turns = new TurnTimes();
+  const turns = new EventLoopBlockTimes();
   const store = turns.measured(clock, 'store');
   const ran: string[] = [];
   const work = (name: string, ms: number) => (): void => {

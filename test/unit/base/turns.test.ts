@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Turns, type Work } from '../../../src/base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../src/base/turns.ts';
 
 describe('long work', () => {
   let now = 0;
@@ -10,7 +10,7 @@ describe('long work', () => {
   };
   const told: string[] = [];
   /** Steps of 1 ms. */
-  function* work(name: string, steps: number, end: () => void = () => undefined): Work {
+  function* work(name: string, steps: number, end: () => void = () => undefined): CooperativeTask {
     for (let i = 0; i < steps; i++) {
       now++;
       told.push(name);
@@ -20,7 +20,7 @@ describe('long work', () => {
   }
 
   it('goes on from turn to turn, one piece after the other, within one turn’s time', () => {
-    const turns = new Turns(clock, 3);
+    const turns = new CooperativeScheduler(clock, 3);
     turns.run(work('a', 1, () => turns.run(work('b', 1))));
     expect(told.splice(0)).toEqual(['a', 'b']);
     turns.run(work('c', 4, () => turns.run(work('e', 1))));
@@ -37,7 +37,7 @@ describe('long work', () => {
   });
 
   it('has at least one step a turn, however long that takes, and ends with a close', () => {
-    const turns = new Turns(clock, 0);
+    const turns = new CooperativeScheduler(clock, 0);
     turns.run(work('a', 3));
     turn();
     expect(told.splice(0)).toEqual(['a', 'a']);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Reader, Writer } from '../../../src/api/proto-io.ts';
+import { ProtoReader, ProtoWriter } from '../../../src/api/proto-io.ts';
 import { bigVarintSize, varintSize, writeBigVarint, writeVarint } from '../../../src/base/varint.ts';
 
 const edges = [
@@ -23,10 +23,10 @@ it.each([...edges, ...edges.slice(1).map((n) => -n)])('%d is written in as many 
   const buf = Buffer.alloc(16);
   const end = writeVarint(buf, 3, value);
   expect(end - 3).toBe(varintSize(value));
-  expect(new Reader(buf.subarray(3, end)).int64()).toBe(value);
+  expect(new ProtoReader(buf.subarray(3, end)).int64()).toBe(value);
   expect(writeBigVarint(Buffer.alloc(16), 3, BigInt(value))).toBe(end);
   expect(bigVarintSize(BigInt(value))).toBe(end - 3);
-  const writer = new Writer(1);
+  const writer = new ProtoWriter(1);
   writer.int64(value);
   expect(Buffer.from(writer.finish())).toEqual(buf.subarray(3, end));
 });

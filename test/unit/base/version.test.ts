@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { compareMinors, compareVersions, isMinorBefore, minorText, release } from '../../../src/base/version.ts';
+import { compareMinorVersions, compareVersions, isPreviousMinorVersion, majorMinorVersion, tsetcdVersion } from '../../../src/base/version.ts';
 
 it('orders versions by number, and by minor alone', () => {
   expect(['3.10.0', '3.6.1', '3.7.0', '3.6.10'].sort(compareVersions)).toEqual(['3.6.1', '3.6.10', '3.7.0', '3.10.0']);
-  expect(compareMinors('3.7.9', '3.7')).toBe(0);
-  expect(compareMinors('not_decided', '3.0.0')).toBeLessThan(0);
-  expect(minorText('3.7.1')).toBe('3.7');
+  expect(compareMinorVersions('3.7.9', '3.7')).toBe(0);
+  expect(compareMinorVersions('not_decided', '3.0.0')).toBeLessThan(0);
+  expect(majorMinorVersion('3.7.1')).toBe('3.7');
 });
 
 it.each([
@@ -25,8 +25,8 @@ it.each([
 });
 
 it('knows the minor version before another', () => {
-  expect(isMinorBefore('3.6', '3.7.1')).toBe(true);
-  expect([isMinorBefore('3.5.0', '3.7.0'), isMinorBefore('3.7.0', '3.7.0'), isMinorBefore('2.6.0', '3.7.0')]).toEqual([
+  expect(isPreviousMinorVersion('3.6', '3.7.1')).toBe(true);
+  expect([isPreviousMinorVersion('3.5.0', '3.7.0'), isPreviousMinorVersion('3.7.0', '3.7.0'), isPreviousMinorVersion('2.6.0', '3.7.0')]).toEqual([
     false,
     false,
     false,
@@ -35,5 +35,5 @@ it('knows the minor version before another', () => {
 
 it('names the release of the package', () => {
   const { version } = JSON.parse(readFileSync(join(import.meta.dirname, '../../../package.json'), 'utf8')) as { version: string };
-  expect(release).toBe(version);
+  expect(tsetcdVersion).toBe(version);
 });

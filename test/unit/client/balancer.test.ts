@@ -1,7 +1,7 @@
 // Which endpoint takes the next call: connected ones in turn, those that failed after a rest, none that is away while another is there.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
-import { Balancer, type Slot } from '../../../src/client/balancer.ts';
+import { EndpointBalancer, type BalancerEndpoint } from '../../../src/client/balancer.ts';
 import type { Policy } from '../../../src/client/options.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
@@ -34,7 +34,7 @@ class Endpoint {
 }
 
 let endpoints: Map<string, Endpoint>;
-let balancer: Balancer;
+let balancer: EndpointBalancer;
 const make = (policy: Policy, ...names: string[]): void => {
   endpoints = new Map();
   const connect = (target: { readonly text: string }): Channel => {
@@ -42,11 +42,11 @@ const make = (policy: Policy, ...names: string[]): void => {
     endpoints.set(target.text, endpoint);
     return endpoint as unknown as Channel;
   };
-  balancer = new Balancer(connect, {} as ChannelOptions, policy);
+  balancer = new EndpointBalancer(connect, {} as ChannelOptions, policy);
   balancer.setEndpoints(names);
 };
 const at = (name: string): Endpoint => endpoints.get(name) as Endpoint;
-const pick = (avoid?: ReadonlySet<Slot>): Slot => balancer.pick(avoid, Infinity) as Slot;
+const pick = (avoid?: ReadonlySet<BalancerEndpoint>): BalancerEndpoint => balancer.pick(avoid, Infinity) as BalancerEndpoint;
 const picks = (n: number): string[] => Array.from({ length: n }, () => pick().endpoint.text);
 
 beforeEach(() => {
@@ -87,15 +87,15 @@ describe('calls go', () => {
   it('to those not tried yet, while there are any', () => {
     const tried = new Set([pick(), pick()]);
     expect(pick(tried).endpoint.text).toBe('c');
-    expect(balancer.hasOther(tried)).toBe(true);
+    expect(balancer.hasUntriedEndpoint(tried)).toBe(true);
     at('c').ready = false;
     // One that is away is no better choice than those that are there.
-    expect(balancer.hasOther(tried)).toBe(false);
+    expect(balancer.hasUntriedEndpoint(tried)).toBe(false);
     at('a').ready = at('b').ready = false;
-    expect([balancer.hasOther(tried), balancer.connected]).toEqual([true, false]);
+    expect([balancer.hasUntriedEndpoint(tried), balancer.connected]).toEqual([true, false]);
     at('c').ready = true;
     tried.add(pick(tried));
-    expect([balancer.hasOther(tried), balancer.connected]).toEqual([false, true]);
+    expect([balancer.hasUntriedEndpoint(tried), balancer.connected]).toEqual([false, true]);
     expect(pick(tried)).toBeDefined();
   });
 });
@@ -223,7 +223,7 @@ it('an endpoint without a scheme is a secure one for a client with TLS', () => {
       secure.push(target.secure);
       return new Endpoint() as unknown as Channel;
     };
-    new Balancer(connect, { tls } as ChannelOptions, 'random').setEndpoints(['a']);
+    new EndpointBalancer(connect, { tls } as ChannelOptions, 'random').setEndpoints(['a']);
   }
   expect(secure).toEqual([false, true]);
 });

@@ -1,7 +1,7 @@
 // What the words of the client are on the wire, and what it makes of the answers.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
-import { checkTtl, Client, compare, op, spanOf } from '../../../src/client/client.ts';
+import { checkTtl, Client, compare, op, toRequestKeyRange } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { ScriptLayer } from './script-layer.ts';
 
@@ -28,7 +28,7 @@ it.each([
   ['the empty key up to an end, which is refused', '', { end: 'c' }, none, b('c')],
   ['no prefix after all', 'a', { prefix: false, fromKey: false }, b('a'), none],
 ])('a span: %s', (_, key, span, first, rangeEnd) => {
-  const found = spanOf(key, span);
+  const found = toRequestKeyRange(key, span);
   expect([Buffer.from(found.key), Buffer.from(found.rangeEnd)]).toEqual([Buffer.from(first), Buffer.from(rangeEnd)]);
 });
 

@@ -1,6 +1,6 @@
 // What is told of a cluster's health, at the borders from which something is worth a word.
 import { describe, expect, it } from 'vitest';
-import { findingsOf, type MemberLine, type MemberStatus } from '../../../src/client/cluster-health.ts';
+import { diagnoseClusterHealth, type MemberOverview, type MemberStatus } from '../../../src/client/cluster-health.ts';
 
 const MiB = 1024 * 1024;
 const fine: MemberStatus = {
@@ -16,7 +16,7 @@ const fine: MemberStatus = {
   errors: [],
   tookMs: 1,
 };
-const line = (id: string, more: Partial<MemberLine> = {}): MemberLine => ({
+const line = (id: string, more: Partial<MemberOverview> = {}): MemberOverview => ({
   id,
   name: id,
   peerUrls: ['http://p'],
@@ -25,13 +25,13 @@ const line = (id: string, more: Partial<MemberLine> = {}): MemberLine => ({
   status: fine,
   ...more,
 });
-const away = (id: string, more: Partial<MemberLine> = {}): MemberLine => line(id, { status: undefined, unreachable: 'refused', ...more });
-const withStatus = (id: string, status: Partial<MemberStatus>): MemberLine => line(id, { status: { ...fine, ...status } });
-const kinds = (members: readonly MemberLine[], leader = 'a'): string[] =>
-  findingsOf(members, leader).map(({ kind, severe, member }) => `${kind}${member === undefined ? '' : ` ${member}`}${severe ? '!' : ''}`);
+const away = (id: string, more: Partial<MemberOverview> = {}): MemberOverview => line(id, { status: undefined, unreachable: 'refused', ...more });
+const withStatus = (id: string, status: Partial<MemberStatus>): MemberOverview => line(id, { status: { ...fine, ...status } });
+const kinds = (members: readonly MemberOverview[], leader = 'a'): string[] =>
+  diagnoseClusterHealth(members, leader).map(({ kind, severe, member }) => `${kind}${member === undefined ? '' : ` ${member}`}${severe ? '!' : ''}`);
 
 describe('quorum', () => {
-  it.each<[string, MemberLine[], string[]]>([
+  it.each<[string, MemberOverview[], string[]]>([
     ['nothing of a sound cluster', [line('a'), line('b'), line('c')], []],
     ['one of three away: no other may go', [line('a'), line('b'), away('c')], ['quorum-at-risk!', 'unreachable c!']],
     ['one of five away: another may', [...'abcd'].map((id) => line(id)).concat(away('e')), ['unreachable e!']],
@@ -48,14 +48,14 @@ describe('quorum', () => {
 
   it('a cluster without a leader is told so, whoever is away', () => {
     expect(kinds([line('a'), away('b'), away('c')], '')).toEqual(['no-leader!', 'unreachable b!', 'unreachable c!']);
-    expect(findingsOf([away('b')], '')[1]?.detail).toBe('refused');
+    expect(diagnoseClusterHealth([away('b')], '')[1]?.detail).toBe('refused');
   });
 });
 
 describe('members', () => {
   it('of several versions are told, once and in order', () => {
     const mixed = [withStatus('a', { version: '3.7.1' }), line('b'), line('c'), away('d', { learner: true })];
-    expect(findingsOf(mixed, 'a').filter((f) => f.kind === 'versions')).toEqual([
+    expect(diagnoseClusterHealth(mixed, 'a').filter((f) => f.kind === 'versions')).toEqual([
       { kind: 'versions', severe: false, detail: '3.7.0, 3.7.1' },
     ]);
   });
@@ -63,7 +63,7 @@ describe('members', () => {
   it('are behind from more than 5000 entries on', () => {
     const ahead = line('a');
     expect(kinds([ahead, withStatus('b', { appliedIndex: 5000, raftIndex: 5000 })])).toEqual([]);
-    expect(findingsOf([ahead, withStatus('b', { appliedIndex: 4999 })], 'a')).toEqual([
+    expect(diagnoseClusterHealth([ahead, withStatus('b', { appliedIndex: 4999 })], 'a')).toEqual([
       { kind: 'lagging', severe: false, member: 'b', detail: '5001' },
     ]);
   });
@@ -82,5 +82,5 @@ describe('space', () => {
       { dbSize: 1000 * MiB, dbSizeInUse: 495 * MiB },
       [{ kind: 'fragmented', severe: false, member: 'a', detail: '51 %' }],
     ],
-  ])('%s', (_, status, found) => expect(findingsOf([withStatus('a', status)], 'a')).toEqual(found));
+  ])('%s', (_, status, found) => expect(diagnoseClusterHealth([withStatus('a', status)], 'a')).toEqual(found));
 });

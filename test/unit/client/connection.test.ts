@@ -3,11 +3,11 @@ import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
-import { Connection, sleep } from '../../../src/client/connection.ts';
+import { FailoverConnection, sleep } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
-import { closedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
+import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
 import { takesMany } from '../../support/listeners.ts';
 
 interface Asked {
@@ -20,14 +20,14 @@ interface Asked {
 let asked: Asked[];
 /** What the endpoints answer, one after the other, then `{}`. A status is a failure. */
 let answers: (Status | object | Promise<unknown>)[];
-let connection: Connection;
+let connection: FailoverConnection;
 let channelOptions: ChannelOptions;
 let closed: string[];
 /** Bytes that have come from all endpoints. */
 let bytesRead: number;
 
-const make = (options: Partial<ClientOptions> = {}): Connection => {
-  connection = new Connection({
+const make = (options: Partial<ClientOptions> = {}): FailoverConnection => {
+  connection = new FailoverConnection({
     endpoints: ['a'],
     connect: (target, given) => {
       channelOptions = given;
@@ -93,7 +93,7 @@ it('a pause ends with its signal, and leaves nothing on one that lives on', asyn
 
 describe('a connection', () => {
   it('needs endpoints and a way to connect', () => {
-    expect(() => new Connection({ endpoints: ['a'] })).toThrow('needs a way to connect');
+    expect(() => new FailoverConnection({ endpoints: ['a'] })).toThrow('needs a way to connect');
     expect(() => make({ endpoints: [] })).toThrow('client has no endpoints');
   });
 
@@ -118,7 +118,7 @@ describe('a connection', () => {
     await read();
     connection.close();
     expect([methods(), connection.closed, closed]).toEqual([['b Range'], true, ['b']]);
-    expect(await failure(connection.stream(Watch.watch))).toMatchObject({ message: closedStatus.message, unsent: true });
+    expect(await failure(connection.stream(Watch.watch))).toMatchObject({ message: channelClosedStatus.message, unsent: true });
     make().endpoints = [];
     await expect(connection.stream(Watch.watch)).rejects.toThrow(TypeError);
   });
@@ -255,7 +255,7 @@ describe('a call', () => {
     const call = failure(read());
     connection.close();
     expect((await call).message).toBe('away');
-    expect(await failure(read())).toMatchObject({ message: closedStatus.message });
+    expect(await failure(read())).toMatchObject({ message: channelClosedStatus.message });
     expect(asked.length).toBe(1);
   });
 

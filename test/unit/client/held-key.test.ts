@@ -2,17 +2,17 @@
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Client } from '../../../src/client/client.ts';
-import { HeldKey } from '../../../src/client/held-key.ts';
+import { LockKeyMonitor } from '../../../src/client/held-key.ts';
 import type { Session } from '../../../src/client/session.ts';
 import { ScriptLayer } from './script-layer.ts';
 
 let script: ScriptLayer<WatchRequest, WatchResponse>;
 let session: AbortController;
-let held: HeldKey;
+let held: LockKeyMonitor;
 const key = Buffer.from('k');
-const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(1);
 const compacted = async (): Promise<void> => {
   answer({ watchId: 0, canceled: true, compactRevision: 20 });
@@ -23,7 +23,7 @@ beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   script = new ScriptLayer();
   session = new AbortController();
-  held = new HeldKey({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
+  held = new LockKeyMonitor({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
 });
 afterEach(() => {
   held.end();
@@ -62,7 +62,7 @@ it('a lost session is told with its reason, at once when it was lost before', as
   const why = new Error('gone');
   session.abort(why);
   expect([lost.reason, script.last.cancelled]).toEqual([why, true]);
-  const late = new HeldKey({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
+  const late = new LockKeyMonitor({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
   expect([late.lost.reason, script.asked.length]).toEqual([why, 1]);
 });
 

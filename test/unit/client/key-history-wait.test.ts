@@ -1,16 +1,16 @@
 // Changes are waited for as long as some come, and nothing is left running.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Client } from '../../../src/client/client.ts';
-import { eachChange } from '../../../src/client/key-history.ts';
+import { forEachHistoryEvent } from '../../../src/client/key-history.ts';
 import { ScriptLayer } from './script-layer.ts';
 
 let script: ScriptLayer<WatchRequest, WatchResponse>;
 let abort: AbortController;
 let seen: string[];
 let outcome: Promise<unknown>;
-const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const change = (revision: number, type = 0): void =>
   answer({ header: { revision }, events: [{ type, kv: { key: Buffer.from('k'), modRevision: revision } }] });
 
@@ -20,7 +20,7 @@ beforeEach(async () => {
   [abort, seen] = [new AbortController(), []];
   const range = { key: Buffer.from('k'), rangeEnd: new Uint8Array(0) };
   const span = { from: 3, to: 9, timeoutMs: 1000, signal: abort.signal };
-  outcome = eachChange(new Client(script.layer), range, span, ({ kv, deleted }) =>
+  outcome = forEachHistoryEvent(new Client(script.layer), range, span, ({ kv, deleted }) =>
     seen.push(`${kv.modRevision}${deleted ? ' deleted' : ''}`),
   ).then(
     (value) => ['done', value],

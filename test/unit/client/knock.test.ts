@@ -1,6 +1,6 @@
 // What a failed connection to a peer URL says about the member there.
 import { expect, it } from 'vitest';
-import { doorOf } from '../../../src/client/knock.ts';
+import { portStateFromError } from '../../../src/client/knock.ts';
 
 const error = (code: string): NodeJS.ErrnoException => Object.assign(new Error(`connect ${code}`), { code });
 
@@ -13,5 +13,5 @@ it.each<[string, Error, string]>([
   ['it has none for one of two addresses', new AggregateError([error('ENETUNREACH'), error('ECONNREFUSED')]), 'closed'],
   ['it has none for either', new AggregateError([error('ENETUNREACH'), error('ENETUNREACH')]), 'unclear'],
 ])('%s', (_, why, door) => {
-  expect(doorOf(why).door).toBe(door);
+  expect(portStateFromError(why).door).toBe(door);
 });

@@ -1,7 +1,7 @@
 // A loop that can be left while it waits, and keeps nothing on its caller's signal once it is over.
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
-import { leavable } from '../../../src/client/leavable.ts';
+import { interruptibleGenerator } from '../../../src/client/leavable.ts';
 
 type Loop = AsyncGenerator<number, void, void>;
 
@@ -19,7 +19,7 @@ it.each<[string, (loop: Loop, caller: AbortController) => Promise<unknown>]>([
 ])('ends by %s, also a wait', async (_, leave) => {
   const caller = new AbortController();
   const listeners = (): number => getEventListeners(caller.signal, 'abort').length;
-  const loop = leavable(caller.signal, one);
+  const loop = interruptibleGenerator(caller.signal, one);
   expect([await loop.next(), listeners()]).toEqual([{ done: false, value: 1 }, 1]);
   const waiting = loop.next();
   await leave(loop, caller);
@@ -30,8 +30,8 @@ it('ends by itself, or with a failure', async () => {
   const caller = new AbortController();
   const failure = new Error('no luck');
   const loops = [
-    leavable<number>(caller.signal, async function* () {}),
-    leavable<number>(caller.signal, async function* () {
+    interruptibleGenerator<number>(caller.signal, async function* () {}),
+    interruptibleGenerator<number>(caller.signal, async function* () {
       throw failure;
     }),
   ];

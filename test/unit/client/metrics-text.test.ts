@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { MetricsRegistry } from '../../../src/base/metrics.ts';
-import { Metrics, metricSamples } from '../../../src/client/metrics-text.ts';
+import { ScrapedMetrics, parseMetricSamples } from '../../../src/client/metrics-text.ts';
 
 describe('the text of metrics', () => {
   it('is read as it is written', () => {
@@ -9,7 +9,7 @@ describe('the text of metrics', () => {
     const calls = registry.counters('calls_total', 'Calls.', ['method', 'code']);
     calls.with('Put', 'a "b" }').inc(3);
     calls.with('Get', 'OK').inc(4);
-    const metrics = new Metrics(registry.text());
+    const metrics = new ScrapedMetrics(registry.text());
     expect([metrics.sum('bytes'), metrics.sum('calls_total'), metrics.sum('calls_total', 'method="Put"')]).toEqual([1.5e9, 7, 3]);
     expect([metrics.sum('calls'), metrics.sum('calls_total', 'method="Del"')]).toEqual([undefined, undefined]);
   });
@@ -18,16 +18,16 @@ describe('the text of metrics', () => {
     const registry = new MetricsRegistry();
     const times = registry.histograms('seconds', 'Times.', ['type'], [1, 2, 4]);
     for (let i = 0; i < 100; i++) times.with('a').observe(0.5);
-    const before = new Metrics(registry.text());
+    const before = new ScrapedMetrics(registry.text());
     for (let i = 0; i < 100; i++) times.with('b').observe(3);
-    const now = new Metrics(registry.text());
+    const now = new ScrapedMetrics(registry.text());
     expect([now.quantile('seconds', 0.25), now.quantile('seconds', 0.75)]).toEqual([0.5, 3]);
     expect(now.quantile('seconds', 0.99, { labels: /type="a"/ })).toBeCloseTo(0.99);
     expect(now.quantile('seconds', 0.5, { before })).toBe(3);
     expect(now.quantile('seconds', 0.5, { least: 201 })).toBeUndefined();
     expect(now.quantile('none', 0.5)).toBeUndefined();
     times.with('a').observe(9);
-    expect(new Metrics(registry.text()).quantile('seconds', 1)).toBe(4);
+    expect(new ScrapedMetrics(registry.text()).quantile('seconds', 1)).toBe(4);
   });
 });
 
@@ -47,10 +47,10 @@ describe('lines of metrics', () => {
     'lat_bucket{le="+Inf"} 20',
     'lat_bucket{t="x",le="+Inf"} 20',
   ].join('\n');
-  const metrics = new Metrics(text);
+  const metrics = new ScrapedMetrics(text);
 
   it('are told apart from everything else', () => {
-    expect([...metricSamples(text)].slice(0, 4)).toEqual([
+    expect([...parseMetricSamples(text)].slice(0, 4)).toEqual([
       { name: 'a', labels: '', value: 1 },
       { name: 'a', labels: '{x="1"}', value: 2 },
       { name: 'a:b_c', labels: '{x="} 3",y="2"}', value: Infinity },

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import type { MethodDef } from '../../../src/api/gen/methods.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Client } from '../../../src/client/client.ts';
 import type { CallLayer } from '../../../src/client/layer.ts';
-import { Namespace, withNamespace } from '../../../src/client/namespace.ts';
+import { NamespaceTranslator, withNamespace } from '../../../src/client/namespace.ts';
 import { ScriptLayer } from './script-layer.ts';
 
 const b = (text: string): Buffer => Buffer.from(text);
@@ -18,11 +18,11 @@ const readable = (o: unknown): unknown =>
       : typeof o === 'object' && o !== null
         ? Object.fromEntries(Object.entries(o).map(([k, v]) => [k, readable(v)]))
         : o;
-const inside = new Namespace(b('p/'));
-const asked = <Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>): unknown =>
+const inside = new NamespaceTranslator(b('p/'));
+const asked = <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): unknown =>
   readable(inside.request(method as MethodDef<Req, never>, request));
 /** An answer as a member gives it, by way of the codec. */
-const told = <Req, Res>(method: MethodDef<Req, Res>, answer: Init<Res>): unknown =>
+const told = <Req, Res>(method: MethodDef<Req, Res>, answer: MessageInit<Res>): unknown =>
   inside.response(method, method.response.decode(method.response.encode(answer)));
 const pair = { key: b('p/k'), value: b('p/v') };
 const inner = { key: b('k'), value: b('p/v') };

@@ -1,9 +1,9 @@
 // Progress notifications in the orders that real etcd releases send them.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
-import { ordersProgress } from '../../../src/client/progress-requests.ts';
+import { sendsProgressAfterEvents } from '../../../src/client/progress-requests.ts';
 import { WatchClient } from '../../../src/client/watch.ts';
 import { until } from '../../support/wait.mjs';
 import { ScriptLayer } from './script-layer.ts';
@@ -20,7 +20,7 @@ beforeEach(() => {
 });
 afterEach(() => client.close());
 
-const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const notify = (revision: number): void => answer({ header: { revision }, watchId: -1 });
 const event = (watchId: number, modRevision: number): void =>
   answer({ header: { revision: 9 }, watchId, events: [{ kv: { modRevision } }] });
@@ -82,5 +82,5 @@ it.each([
 });
 
 it('are in order from 3.4.25 and 3.5.8 on', () => {
-  expect(['3.3.27', '3.4.24', '3.4.25', '3.5.0', '3.5.7', '3.5.8', '3.6.0'].filter(ordersProgress)).toEqual(['3.4.25', '3.5.8', '3.6.0']);
+  expect(['3.3.27', '3.4.24', '3.4.25', '3.5.0', '3.5.7', '3.5.8', '3.6.0'].filter(sendsProgressAfterEvents)).toEqual(['3.4.25', '3.5.8', '3.6.0']);
 });

@@ -2,12 +2,12 @@
 import { expect, it, vi } from 'vitest';
 import { Auth, KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
-import { Connection } from '../../../src/client/connection.ts';
+import { FailoverConnection } from '../../../src/client/connection.ts';
 import type { ClientOptions, TokenStore } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
 /** A member that answers only calls with a token issued since it was restored. */
-function restored(tokens?: TokenStore): { readonly connection: Connection; readonly logins: () => number; restore: () => void } {
+function restored(tokens?: TokenStore): { readonly connection: FailoverConnection; readonly logins: () => number; restore: () => void } {
   let [logins, oldest] = [0, 0];
   const unary = (method: MethodDef, _: unknown, { metadata }: CallOptions = {}): Promise<unknown> => {
     if (method.path === Auth.authenticate.path) return Promise.resolve({ token: `t${++logins}` });
@@ -21,10 +21,10 @@ function restored(tokens?: TokenStore): { readonly connection: Connection; reado
     tokens,
     connect: () => ({ ready: true, connect: () => Promise.resolve(), unary, close: () => undefined }) as unknown as Channel,
   };
-  return { connection: new Connection(options), logins: () => logins, restore: () => (oldest = logins) };
+  return { connection: new FailoverConnection(options), logins: () => logins, restore: () => (oldest = logins) };
 }
 
-const asks = (connection: Connection): Promise<string> =>
+const asks = (connection: FailoverConnection): Promise<string> =>
   connection.call(KV.range, {}).then(
     () => 'answered',
     (error: RpcError) => (error.code === Code.DeadlineExceeded ? 'timeout' : error.message),

@@ -3,18 +3,18 @@ import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
-import { Connection } from '../../../src/client/connection.ts';
+import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
-import { isWrite, mayRetry, mayRetryAuth } from '../../../src/client/retry.ts';
+import { isWriteRequest, isCallRetryable, isAuthErrorRetryable } from '../../../src/client/retry.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import { sleep } from '../../support/wait.mjs';
 
 const away = (unsent: boolean): RpcError => new RpcError({ code: Code.Unavailable, message: 'connection error' }, { unsent });
 
 /** A connection whose endpoints answer by the script of their name. */
-function connection(scripts: Record<string, (call: number) => unknown>): { made: Connection; calls: string[] } {
+function connection(scripts: Record<string, (call: number) => unknown>): { made: FailoverConnection; calls: string[] } {
   const calls: string[] = [];
-  const made = new Connection({
+  const made = new FailoverConnection({
     endpoints: Object.keys(scripts),
     connect: (target) =>
       ({
@@ -91,9 +91,9 @@ describe('failover', () => {
 
   describe('among endpoints that are not connected yet', () => {
     /** `come`: after so many ms the connection is there; undefined: never, and that is told after the time to connect. */
-    function dialled(come: Record<string, number | undefined>, connectTimeoutMs = 60): { made: Connection; calls: string[] } {
+    function dialled(come: Record<string, number | undefined>, connectTimeoutMs = 60): { made: FailoverConnection; calls: string[] } {
       const calls: string[] = [];
-      const made = new Connection({
+      const made = new FailoverConnection({
         endpoints: Object.keys(come),
         connectTimeoutMs,
         connect: (target) => {
@@ -127,7 +127,7 @@ describe('failover', () => {
 
     it('goes back to one that refused rather than wait for one that is away', async () => {
       const calls: string[] = [];
-      const made = new Connection({
+      const made = new FailoverConnection({
         endpoints: ['away', 'stopping', 'busy'],
         connectTimeoutMs: 20_000,
         // Long over when the first refusal comes: a member that refuses is one that was reached.
@@ -171,10 +171,10 @@ describe('failover', () => {
   });
 
   it('knows what writes', () => {
-    expect(isWrite(KV.put, {})).toBe(true);
-    expect(isWrite(KV.range, {})).toBe(false);
-    expect(isWrite(KV.txn, { success: [{ requestRange: {} }] })).toBe(false);
-    expect(isWrite(KV.txn, { success: [{ requestTxn: { failure: [{ requestPut: {} }] } }] })).toBe(true);
+    expect(isWriteRequest(KV.put, {})).toBe(true);
+    expect(isWriteRequest(KV.range, {})).toBe(false);
+    expect(isWriteRequest(KV.txn, { success: [{ requestRange: {} }] })).toBe(false);
+    expect(isWriteRequest(KV.txn, { success: [{ requestTxn: { failure: [{ requestPut: {} }] } }] })).toBe(true);
   });
 });
 
@@ -194,12 +194,12 @@ it('these calls change nothing, and all others do', () => {
     reads.add(name);
   const services = [rpc.KV, rpc.Lease, rpc.Cluster, rpc.Maintenance, rpc.Auth, rpc.Lock, rpc.Election, rpc.Watch];
   const methods = services.flatMap((service) => Object.values(service) as { readonly name: string; readonly path: string }[]);
-  expect(methods.filter((m) => m.name !== 'Txn' && isWrite(m as never, {}) === reads.has(m.name)).map((m) => m.path)).toEqual([]);
+  expect(methods.filter((m) => m.name !== 'Txn' && isWriteRequest(m as never, {}) === reads.has(m.name)).map((m) => m.path)).toEqual([]);
   expect(methods.length).toBeGreaterThan(40);
 });
 
 it('a call is sent again where that does no harm', () => {
-  const again = (error: unknown, write: boolean, endpoints: number): boolean => mayRetry(error, write, endpoints);
+  const again = (error: unknown, write: boolean, endpoints: number): boolean => isCallRetryable(error, write, endpoints);
   expect([again(away(false), false, 1), again(away(false), true, 1), again(away(true), true, 1)]).toEqual([true, false, true]);
   const learner = new RpcError(errors.notSupportedForLearner);
   expect([again(learner, true, 2), again(learner, true, 1)]).toEqual([true, false]);
@@ -216,6 +216,6 @@ it.each([
   ['permissionDenied', false, false, false],
 ] as const)('%s: another login, a token that was given, a certificate', (name, password, token, none) => {
   const error = new RpcError(errors[name]);
-  expect((['password', 'token', 'none'] as const).map((kind) => mayRetryAuth(error, kind))).toEqual([password, token, none]);
-  expect(mayRetryAuth(new Error(error.message), 'password')).toBe(false);
+  expect((['password', 'token', 'none'] as const).map((kind) => isAuthErrorRetryable(error, kind))).toEqual([password, token, none]);
+  expect(isAuthErrorRetryable(new Error(error.message), 'password')).toBe(false);
 });

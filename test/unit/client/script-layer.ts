@@ -1,19 +1,19 @@
 /** A connection whose streams the test plays by hand, for the parts of the client that share one stream and resume it. */
 import type { MethodDef } from '../../../src/api/gen/methods.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Code, type Status } from '../../../src/api/status.ts';
-import type { Slot } from '../../../src/client/balancer.ts';
+import type { BalancerEndpoint } from '../../../src/client/balancer.ts';
 import type { CallLayer } from '../../../src/client/layer.ts';
 import type { CallOptions, ClientStream } from '../../../src/wire/channel.ts';
 
 /** One stream as the member sees it. */
 export class ScriptStream<Req, Res> {
-  readonly sent: Init<Req>[] = [];
+  readonly sent: MessageInit<Req>[] = [];
   cancelled = false;
   onMessage: ((message: Res) => void) | undefined;
   onEnd: ((status: Status) => void) | undefined;
 
-  send(request: Init<Req>): void {
+  send(request: MessageInit<Req>): void {
     this.sent.push(request);
   }
   cancel(): void {
@@ -48,7 +48,7 @@ export class ScriptLayer<Req, Res> {
   /** Those among them whose member gave no sign of life. */
   hangs = 0;
   /** The member that all streams go to. */
-  slot = { endpoint: { text: 'script' } } as Slot;
+  slot = { endpoint: { text: 'script' } } as BalancerEndpoint;
   /** Times that a new login was asked for, and whether there is anything to log in with. */
   logins = 0;
   canLogin = true;
@@ -65,7 +65,7 @@ export class ScriptLayer<Req, Res> {
       close: () => {
         this.closed = true;
       },
-      call: (method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions) => {
+      call: (method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions) => {
         this.called.push({ method: method.name, request, options });
         const answer = this.answers.shift();
         return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer ?? method.response.decode(new Uint8Array(0)));
@@ -81,7 +81,7 @@ export class ScriptLayer<Req, Res> {
         this.streams.push(stream);
         return Promise.resolve({ stream: stream as unknown as ClientStream<Req, Res>, slot: this.slot });
       },
-      streamFailed: (_: Slot, hangs = false) => {
+      streamFailed: (_: BalancerEndpoint, hangs = false) => {
         this.failures++;
         if (hangs) this.hangs++;
       },

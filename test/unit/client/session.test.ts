@@ -3,7 +3,7 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { Client } from '../../../src/client/client.ts';
 import { EtcdError, LeaseExpiredError } from '../../../src/client/errors.ts';
-import { leaseGone, Session } from '../../../src/client/session.ts';
+import { rethrowAsLeaseExpired, Session } from '../../../src/client/session.ts';
 import { ScriptLayer } from './script-layer.ts';
 
 let script: ScriptLayer<object, object>;
@@ -50,6 +50,6 @@ it('a lease that is gone is no failure to who has given it up, any other reason 
   await session.close();
   await expect(session.close()).rejects.toBe(denied);
   expect(calls()).toEqual(['LeaseGrant', 'LeaseRevoke', 'LeaseRevoke', 'LeaseRevoke']);
-  expect(() => leaseGone(gone)).toThrow(LeaseExpiredError);
-  expect(() => leaseGone(denied)).toThrow(denied);
+  expect(() => rethrowAsLeaseExpired(gone)).toThrow(LeaseExpiredError);
+  expect(() => rethrowAsLeaseExpired(denied)).toThrow(denied);
 });

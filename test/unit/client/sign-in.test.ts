@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Auth, type MethodDef } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
-import { signIn } from '../../../src/client/sign-in.ts';
+import { loginToAnyMember } from '../../../src/client/sign-in.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
 type Login = 'hangs' | Status | { readonly token: string };
@@ -40,13 +40,13 @@ it('asks the next member when one holds the login, and when one fails', async ()
     c: { token: 't' },
     d: { token: 'u' },
   });
-  const { client, refused } = await signIn(options, 60_000);
+  const { client, refused } = await loginToAnyMember(options, 60_000);
   expect([client.token, client.username, refused, [...new Set(asked)]]).toEqual(['t', undefined, undefined, ['a', 'b', 'c']]);
 });
 
 it('a refusal is final', async () => {
   const { options, asked } = cluster({ a: errors.authFailed, b: { token: 't' } });
-  const { client, refused } = await signIn(options, 60_000);
+  const { client, refused } = await loginToAnyMember(options, 60_000);
   expect([client.token, refused, asked]).toEqual([undefined, errors.authFailed.message, ['a']]);
 });
 
@@ -54,12 +54,12 @@ it('runs the command for the password once', async () => {
   let times = 0;
   const { options } = cluster({ a: 'hangs', b: { token: 't' } });
   const password = (): Promise<string> => Promise.resolve(`secret ${++times}`);
-  expect((await signIn({ ...options, password }, 60_000)).client.token).toBe('t');
+  expect((await loginToAnyMember({ ...options, password }, 60_000)).client.token).toBe('t');
   expect(times).toBe(1);
 });
 
 it('without an answer goes on as a stranger', async () => {
   const { options, asked } = cluster({ a: 'hangs', b: 'hangs' });
-  const { client, refused } = await signIn(options, 1500);
+  const { client, refused } = await loginToAnyMember(options, 1500);
   expect([client.token, client.username, refused, asked]).toEqual([undefined, undefined, undefined, ['a', 'b']]);
 });

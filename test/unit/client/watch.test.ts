@@ -2,11 +2,11 @@
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { EtcdError, WatchCanceledError } from '../../../src/client/errors.ts';
 import { WatchClient, type Watcher } from '../../../src/client/watch.ts';
-import { closedStatus } from '../../../src/wire/channel-options.ts';
+import { channelClosedStatus } from '../../../src/wire/channel-options.ts';
 import { takesMany } from '../../support/listeners.ts';
 import { ScriptLayer } from './script-layer.ts';
 
@@ -26,10 +26,10 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const created = (revision: number): void => answer({ header: { revision }, watchId: 0, created: true });
 /** Events `key@revision`. */
-function events(list: readonly string[], more: Init<WatchResponse> = {}): void {
+function events(list: readonly string[], more: MessageInit<WatchResponse> = {}): void {
   const made = list.map((text) => {
     const [key = '', rev = '0'] = text.split('@');
     return { kv: { key: Buffer.from(key), modRevision: Number(rev) } };
@@ -318,7 +318,7 @@ describe('a stream that ends', () => {
     ['a failure within', { code: Code.Internal, message: 'oops' }, true],
     ['an unknown failure', { code: Code.Unknown, message: 'oops' }, true],
     ['a proxy that cancels', { code: Code.Canceled, message: 'RST_STREAM' }, true],
-    ['the connection closed here', closedStatus, false],
+    ['the connection closed here', channelClosedStatus, false],
     ['no leader', errors.noLeader, true],
     ['a refusal', errors.permissionDenied, false],
   ])('by %s: watches go on or are told', async (_, status, goesOn) => {

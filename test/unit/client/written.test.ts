@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { writtenAt } from '../../../src/client/written.ts';
+import { fetchRevisionTimesAndUsers } from '../../../src/client/written.ts';
 
 it('tells the user of a revision also when its time is unknown', async () => {
   const written = [
@@ -7,8 +7,8 @@ it('tells the user of a revision also when its time is unknown', async () => {
     { revision: 3, time: 0, user: 'ann' },
     { revision: 4, time: 0, user: '' },
   ];
-  const client = { call: () => Promise.resolve({ written }) } as unknown as Parameters<typeof writtenAt>[0];
-  expect([...(await writtenAt(client, new Uint8Array([1]), [2, 3, 4], { timeoutMs: 1000 }))]).toEqual([
+  const client = { call: () => Promise.resolve({ written }) } as unknown as Parameters<typeof fetchRevisionTimesAndUsers>[0];
+  expect([...(await fetchRevisionTimesAndUsers(client, new Uint8Array([1]), [2, 3, 4], { timeoutMs: 1000 }))]).toEqual([
     [2, { time: new Date(1_700_000_000_000), user: '' }],
     [3, { time: undefined, user: 'ann' }],
   ]);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
-import { Logins } from '../../../src/console/logins.ts';
+import { LoginVerifier } from '../../../src/console/logins.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 it('visitors go on with the last answer while the cluster is silent, and by the members that they have found', async () => {
@@ -15,7 +15,7 @@ it('visitors go on with the last answer while the cluster is silent, and by the 
       return isReached ? Promise.reject(new RpcError(errors.userEmpty)) : new Promise(() => undefined);
     },
   };
-  const logins = new Logins(client as unknown as Client, clock);
+  const logins = new LoginVerifier(client as unknown as Client, clock);
   expect(await logins.hasUsers()).toBe(true);
   answers = false;
   // The answer is too old.

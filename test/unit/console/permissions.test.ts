@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { covers } from '../../../src/console/methods/users.ts';
+import { rangesCover } from '../../../src/console/methods/users.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const range = (key: string, rangeEnd: string): { key: Uint8Array; rangeEnd: Uint8Array } => ({
@@ -18,5 +18,5 @@ it.each([
   ['no end by an end', [range('a', 'z')], range('b', '\0'), false],
   ['nothing by nothing', [], range('b', ''), false],
 ])('%s', (_name, granted, wanted, expected) => {
-  expect(covers(granted, wanted)).toBe(expected);
+  expect(rangesCover(granted, wanted)).toBe(expected);
 });

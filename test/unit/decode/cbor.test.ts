@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { DecodeError } from '../../../src/api/proto-io.ts';
+import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
 import { decodeCbor } from '../../../src/decode/cbor.ts';
-import { jsonOf } from '../../../src/decode/json-text.ts';
-import { decoderOf } from '../../../src/decode/values.ts';
+import { stringifyDecodedJson } from '../../../src/decode/json-text.ts';
+import { createValueDecoder } from '../../../src/decode/values.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex, 'hex');
 
@@ -20,15 +20,15 @@ it.each([
   ['7f61616162ff', '"ab"'],
   ['a242686942686901d6426869', '{"hi":"hi","1":"aGk="}'],
   ['41ff', '"/w=="'],
-])('%s is %s', (hex, json) => expect(jsonOf(decodeCbor(bytes(hex)))).toBe(json));
+])('%s is %s', (hex, json) => expect(stringifyDecodedJson(decodeCbor(bytes(hex)))).toBe(json));
 
 it.each(['', '18', '9bffffffffffffffff', '9f01', '0101', '1c', 'ff', '61ff', '7f01ff', 'a18000', '81'.repeat(2000)])(
   'is refused (%#)',
-  (hex) => expect(() => decodeCbor(bytes(hex))).toThrow(DecodeError),
+  (hex) => expect(() => decodeCbor(bytes(hex))).toThrow(ProtoDecodeError),
 );
 
 it.each(['auto', 'kubernetes'] as const)('%s recognises what an API server stores as CBOR, or encrypted', (form) => {
-  const decode = (text: string) => decoderOf(form)(Buffer.from(text, 'latin1'));
+  const decode = (text: string) => createValueDecoder(form)(Buffer.from(text, 'latin1'));
   expect(decode('\xd9\xd9\xf7\xa1\x44kind\x46Widget').text()).toBe('kind: Widget');
   expect(JSON.parse(decode('k8s:enc:aescbc:v1:key1:\xff\0:').json())).toEqual({ encrypted: { provider: 'aescbc', key: 'key1', bytes: 3 } });
   expect(decode('k8s:enc:kms:v2:vault:\n\xff').form).toBe('encrypted');

@@ -1,7 +1,7 @@
 // JSON laid out for people, and back in the form that it had.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compactJson, indentedJson, indentedPieces, inFormOf, spacedJson } from '../../../src/decode/json-layout.ts';
+import { compactJson, indentedJson, indentedJsonChunks, restoreJsonWhitespace, spacedJson } from '../../../src/decode/json-layout.ts';
 
 const loose = (text: string): string => `{ ${text.slice(1, -1)} }\n`;
 
@@ -9,7 +9,7 @@ describe('a JSON text', () => {
   it('is laid out in pieces as in one', () => {
     fc.assert(
       fc.property(fc.json(), fc.integer({ min: 0, max: 50 }), (text, length) => {
-        expect([...indentedPieces(text, length)].join('')).toBe(JSON.stringify(JSON.parse(text), null, 2));
+        expect([...indentedJsonChunks(text, length)].join('')).toBe(JSON.stringify(JSON.parse(text), null, 2));
         expect(indentedJson(text)).toBe(JSON.stringify(JSON.parse(text), null, 2));
       }),
       { seed: 31, numRuns: 500 },
@@ -21,7 +21,7 @@ describe('a JSON text', () => {
       fc.property(fc.json({ maxDepth: 3 }), fc.json({ maxDepth: 3 }), fc.constantFrom(compactJson, spacedJson), (one, other, style) => {
         const original = style(JSON.stringify([1, { a: 1, b: [JSON.parse(one)] }, 2]));
         const changed = indentedJson(JSON.stringify([1, { a: 1, b: [JSON.parse(other)] }, 2]));
-        expect(inFormOf(original, indentedJson(original), changed)).toBe(style(changed));
+        expect(restoreJsonWhitespace(original, indentedJson(original), changed)).toBe(style(changed));
       }),
       { seed: 32, numRuns: 500 },
     );
@@ -30,7 +30,7 @@ describe('a JSON text', () => {
   it('keeps what it said when it takes the form of any other', () => {
     fc.assert(
       fc.property(fc.json({ maxDepth: 3 }), fc.json({ maxDepth: 3 }), (original, changed) => {
-        const stored = inFormOf(original, indentedJson(original), indentedJson(changed));
+        const stored = restoreJsonWhitespace(original, indentedJson(original), indentedJson(changed));
         expect(compactJson(stored)).toBe(compactJson(changed));
       }),
       { seed: 33, numRuns: 1_000 },
@@ -45,6 +45,6 @@ describe('a JSON text', () => {
     ['blanks of many sorts', '{"a" : 1,"b": [1, 2 ] }', '{"a" : 1,"b": [1, 3 ] }'],
     ['numbers that JavaScript cannot hold', '[12345678901234567890,1e400]', '[12345678901234567891,1e400]'],
   ])('%s: the rest stays as it was', (_, original, wanted) => {
-    expect(inFormOf(original, indentedJson(original), indentedJson(wanted))).toBe(wanted);
+    expect(restoreJsonWhitespace(original, indentedJson(original), indentedJson(wanted))).toBe(wanted);
   });
 });

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseDocument } from 'yaml';
-import { yamlPieces } from '../../../src/decode/json-yaml.ts';
+import { jsonToYamlChunks } from '../../../src/decode/json-yaml.ts';
 
-const yamlOf = (json: string, length = Infinity): string => [...yamlPieces(json, length)].join('');
+const yamlOf = (json: string, length = Infinity): string => [...jsonToYamlChunks(json, length)].join('');
 
 describe('JSON as YAML', () => {
   it('reads as lines', () => {

@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { DecodeError } from '../../../src/api/proto-io.ts';
-import { decoderOf } from '../../../src/decode/values.ts';
-import { decodeKubernetes, isKubernetes } from '../../../src/decode/kubernetes.ts';
+import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
+import { createValueDecoder } from '../../../src/decode/values.ts';
+import { decodeKubernetes, isKubernetesProtobuf } from '../../../src/decode/kubernetes.ts';
 
 const data = join(import.meta.dirname, '../../data/kubernetes');
 const names = readdirSync(data).flatMap((f) => (f.endsWith('.bin') ? [f.slice(0, -4)] : []));
@@ -12,7 +12,7 @@ const names = readdirSync(data).flatMap((f) => (f.endsWith('.bin') ? [f.slice(0,
 describe('an object of Kubernetes', () => {
   it.each(names)('%s reads as its JSON', (name) => {
     const stored = readFileSync(join(data, `${name}.bin`));
-    expect(isKubernetes(stored)).toBe(true);
+    expect(isKubernetesProtobuf(stored)).toBe(true);
     expect(decodeKubernetes(stored)).toEqual(JSON.parse(readFileSync(join(data, `${name}.json`), 'utf8')));
   });
 
@@ -23,7 +23,7 @@ describe('an object of Kubernetes', () => {
         try {
           decodeKubernetes(damaged);
         } catch (error) {
-          expect(error).toBeInstanceOf(DecodeError);
+          expect(error).toBeInstanceOf(ProtoDecodeError);
         }
       }
   });
@@ -31,7 +31,7 @@ describe('an object of Kubernetes', () => {
   it('reads as well with the line end that a command has printed behind it', () => {
     const stored = readFileSync(join(data, 'deployment.bin'));
     const printed = Buffer.concat([stored, Buffer.from('\n')]);
-    for (const form of ['auto', 'kubernetes'] as const) expect(decoderOf(form)(printed).json()).toBe(decoderOf(form)(stored).json());
+    for (const form of ['auto', 'kubernetes'] as const) expect(createValueDecoder(form)(printed).json()).toBe(createValueDecoder(form)(stored).json());
   });
 
   it('of an unknown kind is refused by name', () => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { utf8, utf8Text } from '../../../src/base/bytes.ts';
-import { endedAs } from '../../../src/decode/line-end.ts';
+import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
+import { stripAddedFinalNewline } from '../../../src/decode/line-end.ts';
 
 it.each([
   ['10.0.0.7', '10.0.0.8\n', '10.0.0.8'],
@@ -13,5 +13,5 @@ it.each([
   ['a', 'b\r\n', 'b\r'],
   ['a', '', ''],
 ])('%j that an editor saved as %j is %j', (before, saved, wanted) => {
-  expect(utf8Text(endedAs(utf8(before), utf8(saved)))).toBe(wanted);
+  expect(utf8Text(stripAddedFinalNewline(utf8Bytes(before), utf8Bytes(saved)))).toBe(wanted);
 });

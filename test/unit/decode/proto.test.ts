@@ -1,8 +1,8 @@
 import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
-import { DecodeError } from '../../../src/api/proto-io.ts';
-import { knownTypes } from '../../../src/decode/proto-known.ts';
-import { decodeProto, ProtoError, protoTypes } from '../../../src/decode/proto.ts';
+import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
+import { wellKnownTypesSchema } from '../../../src/decode/proto-known.ts';
+import { decodeProto, ProtoSchemaError, listProtoMessageTypes } from '../../../src/decode/proto.ts';
 
 const schema = `
   syntax = "proto3"; // a comment; with "signs" {
@@ -41,7 +41,7 @@ const order = {
 };
 
 it('a value reads by the schema of its program', () => {
-  expect(protoTypes(schema)).toEqual(['shop.v1.Order', 'shop.v1.Order.Line']);
+  expect(listProtoMessageTypes(schema)).toEqual(['shop.v1.Order', 'shop.v1.Order.Line']);
   const type = protobuf.parse(schema.replace(/import [^;]*;/, ''), { keepCase: true }).root.lookupType('shop.v1.Order');
   const found = decodeProto(type.encode(type.create(order)).finish(), schema, 'shop.v1.Order');
   expect(JSON.parse(JSON.stringify(found))).toEqual({
@@ -57,11 +57,11 @@ it.each([
   ['a schema that is none', 'message A { string = 1; }', 'A'],
   ['a type that it has not', schema, 'Other'],
 ])('%s is refused with its reason', (_name, text, type) => {
-  expect(() => decodeProto(Buffer.from([0x08, 1]), text, type)).toThrow(ProtoError);
+  expect(() => decodeProto(Buffer.from([0x08, 1]), text, type)).toThrow(ProtoSchemaError);
 });
 
 it('a value of another type is refused', () => {
-  expect(() => decodeProto(Buffer.from([0x08, 1]), 'message A { string a = 1; }', 'A')).toThrow(DecodeError);
+  expect(() => decodeProto(Buffer.from([0x08, 1]), 'message A { string a = 1; }', 'A')).toThrow(ProtoDecodeError);
 });
 
 it('names of JavaScript are names like any other', () => {
@@ -96,7 +96,7 @@ it('the types that every library brings are known, and of others the bytes are s
     ...['Timestamp before', 'Duration back'],
   ];
   const text = `message A { ${fields.map((f, i) => `google.protobuf.${f} = ${i + 1};`).join(' ')} other.B b = 20; repeated other.Kind kinds = 21; }`;
-  const root = protobuf.parse(`syntax = "proto3"; ${knownTypes}`, { keepCase: true }).root;
+  const root = protobuf.parse(`syntax = "proto3"; ${wellKnownTypesSchema}`, { keepCase: true }).root;
   const bytesOf = (name: string, value: object): Uint8Array => {
     const type = root.lookupType(`google.protobuf.${name}`);
     return type.encode(type.fromObject(value)).finish();

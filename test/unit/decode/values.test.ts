@@ -2,17 +2,17 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { DecodeError } from '../../../src/api/proto-io.ts';
-import { editable } from '../../../src/decode/editable.ts';
+import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
+import { toEditableValue } from '../../../src/decode/editable.ts';
 import { compactJson, indentedJson, spacedJson } from '../../../src/decode/json-layout.ts';
-import { jsonOf, parseJson } from '../../../src/decode/json-text.ts';
+import { stringifyDecodedJson, parseJsonTree } from '../../../src/decode/json-text.ts';
 import { decodeMsgpack, encodeMsgpack } from '../../../src/decode/msgpack.ts';
-import { protoDecoder, ProtoError } from '../../../src/decode/proto.ts';
-import { decoderOf, type Form } from '../../../src/decode/values.ts';
+import { createProtoDecoder, ProtoSchemaError } from '../../../src/decode/proto.ts';
+import { createValueDecoder, type ValueFormat } from '../../../src/decode/values.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
-const shown = (form: Form, value: string | Uint8Array): readonly [string, string] => {
-  const decoded = decoderOf(form)(Buffer.from(value));
+const shown = (form: ValueFormat, value: string | Uint8Array): readonly [string, string] => {
+  const decoded = createValueDecoder(form)(Buffer.from(value));
   return [decoded.form, decoded.json()];
 };
 
@@ -27,16 +27,16 @@ describe('JSON', () => {
     );
     expect(compactJson(indented)).toBe(long);
     expect(spacedJson(long)).toBe('{"z": 12345678901234567890, "10": [], "2": {"a\\"b, c: d": [1, -0.5, {}]}, "__proto__": null}');
-    expect(jsonOf(parseJson(indented))).toBe(long);
+    expect(stringifyDecodedJson(parseJsonTree(indented))).toBe(long);
   });
 
   it('that is deep is refused or stays on one line, and none that holds itself is followed', () => {
     const deep = '['.repeat(5000) + '1,'.repeat(20_000) + '1' + ']'.repeat(5000);
-    expect(() => parseJson(deep)).toThrow(DecodeError);
+    expect(() => parseJsonTree(deep)).toThrow(ProtoDecodeError);
     expect(indentedJson(deep)).toBe(deep);
     const ring: unknown[] = [];
     ring.push(ring, ring);
-    expect(() => jsonOf(ring)).toThrow(DecodeError);
+    expect(() => stringifyDecodedJson(ring)).toThrow(ProtoDecodeError);
   });
 });
 
@@ -55,7 +55,7 @@ describe('MessagePack', () => {
     ['c70cff 00000001 ffffffffffffffff', '"1969-12-31T23:59:59.000000001Z"'],
   ])('%s', (hex, json) => {
     const all = '[127,-1,128,65535,4294967295,18446744073709551615,-128,-32768,-2147483648,-9223372036854775808,null,false]';
-    expect(jsonOf(decodeMsgpack(bytes(hex)))).toBe(json ?? all);
+    expect(stringifyDecodedJson(decodeMsgpack(bytes(hex)))).toBe(json ?? all);
   });
 
   it('is written in its shortest form', () => {
@@ -63,16 +63,16 @@ describe('MessagePack', () => {
     const numbers = '[0,127,128,255,256,65535,65536,4294967296,18446744073709551615,-1,-32,-33,-128,-129,-32769,-2147483649,0.5]';
     const map = `{${Array.from({ length: 20 }, (_, i) => `"${20 - i}":${i}`).join(',')}}`;
     for (const json of [numbers, map, JSON.stringify(texts), '{"a":{"b":[null,true,false]}}'])
-      expect(jsonOf(decodeMsgpack(encodeMsgpack(parseJson(json))))).toBe(json);
-    expect(Buffer.from(encodeMsgpack(parseJson('[1,-33,200,"a",-2147483649]'))).toString('hex')).toBe('9501d0dfccc8a161d3ffffffff7fffffff');
-    expect(() => encodeMsgpack(2n ** 64n)).toThrow(DecodeError);
+      expect(stringifyDecodedJson(decodeMsgpack(encodeMsgpack(parseJsonTree(json))))).toBe(json);
+    expect(Buffer.from(encodeMsgpack(parseJsonTree('[1,-33,200,"a",-2147483649]'))).toString('hex')).toBe('9501d0dfccc8a161d3ffffffff7fffffff');
+    expect(() => encodeMsgpack(2n ** 64n)).toThrow(ProtoDecodeError);
   });
 
   it('that is cut off, too deep or of other bytes is refused', () => {
     const whole = bytes('82 a7 636f6d70616374 c3 a6 736368656d61 dd00000001 00');
-    for (let i = 0; i < whole.length; i++) expect(() => decodeMsgpack(whole.subarray(0, i))).toThrow(DecodeError);
+    for (let i = 0; i < whole.length; i++) expect(() => decodeMsgpack(whole.subarray(0, i))).toThrow(ProtoDecodeError);
     for (const wrong of ['c1', '0000', 'ddffffffff', 'a1ff', '91'.repeat(100_000)])
-      expect(() => decodeMsgpack(bytes(wrong))).toThrow(DecodeError);
+      expect(() => decodeMsgpack(bytes(wrong))).toThrow(ProtoDecodeError);
   });
 });
 
@@ -83,8 +83,8 @@ describe('what a value is', () => {
     expect(shown('auto', '42')).toEqual(['text', '"42"']);
     expect(shown('auto', 'a: 12345678901234567890\n"2": [x]\n1: ~\n')).toEqual(['yaml', '{"a":12345678901234567890,"2":["x"],"1":null}']);
     expect(shown('auto', 'note: one\n  two: [')).toEqual(['text', '"note: one\\n  two: ["']);
-    expect(shown('auto', encodeMsgpack(parseJson('{"n":200}')))).toEqual(['msgpack', '{"n":200}']);
-    expect(() => shown('auto', bytes('91ff'))).toThrow(DecodeError);
+    expect(shown('auto', encodeMsgpack(parseJsonTree('{"n":200}')))).toEqual(['msgpack', '{"n":200}']);
+    expect(() => shown('auto', bytes('91ff'))).toThrow(ProtoDecodeError);
     const stored = readFileSync(join(import.meta.dirname, '../../data/kubernetes/deployment.bin'));
     expect(shown('auto', stored)[0]).toBe('kubernetes');
   });
@@ -93,24 +93,24 @@ describe('what a value is', () => {
     expect(shown('yaml', 'a: &a {x: 1}\nb: {<<: *a, y: 2}\n')).toEqual(['yaml', '{"a":{"x":1},"b":{"x":1,"y":2}}']);
     expect(shown('yaml', 'a: 1\n---\nb: 2\n')).toEqual(['yaml', '[{"a":1},{"b":2}]']);
     const laughs = ['a0: &a0 x', ...Array.from({ length: 30 }, (_, i) => `a${i + 1}: &a${i + 1} [${`*a${i},`.repeat(9)}]`)].join('\n');
-    expect(() => shown('yaml', laughs)).toThrow(DecodeError);
-    expect(() => shown('yaml', '&a [*a, *a]')).toThrow(DecodeError);
+    expect(() => shown('yaml', laughs)).toThrow(ProtoDecodeError);
+    expect(() => shown('yaml', '&a [*a, *a]')).toThrow(ProtoDecodeError);
   });
 
   it('a message of a schema may be named by its end, or not at all when it is alone', () => {
     const one = 'syntax = "proto3"; package a.b; message One { string name = 1; }';
-    expect(protoDecoder(one)(bytes('0a0178'))).toEqual({ name: 'x' });
+    expect(createProtoDecoder(one)(bytes('0a0178'))).toEqual({ name: 'x' });
     const two = `${one} message Two { uint32 n = 1; }`;
-    expect(protoDecoder(two, 'Two')(bytes('0801'))).toEqual({ n: 1 });
-    expect(() => protoDecoder(two)).toThrow('a.b.One, a.b.Two');
-    expect(() => protoDecoder(two, 'Three')).toThrow(ProtoError);
+    expect(createProtoDecoder(two, 'Two')(bytes('0801'))).toEqual({ n: 1 });
+    expect(() => createProtoDecoder(two)).toThrow('a.b.One, a.b.Two');
+    expect(() => createProtoDecoder(two, 'Three')).toThrow(ProtoSchemaError);
   });
 });
 
 describe('a changed text', () => {
   const edited = (value: string | Uint8Array, change: (text: string) => string): string => {
     const stored = Buffer.from(value);
-    const form = editable(stored, decoderOf('auto')(stored));
+    const form = toEditableValue(stored, createValueDecoder('auto')(stored));
     return Buffer.from(form.bytesOf(change(form.text))).toString('latin1');
   };
   it.each([
@@ -128,11 +128,11 @@ describe('a changed text', () => {
   it('is MessagePack again, unless that holds what JSON cannot say', () => {
     expect(edited(bytes('81a16101'), (text) => text.replace('1', '200'))).toBe(bytes('81a161ccc8').toString('latin1'));
     const wide = bytes('81a161cc01');
-    expect(editable(wide, decoderOf('auto')(wide)).readOnly).toContain('MessagePack');
+    expect(toEditableValue(wide, createValueDecoder('auto')(wide)).readOnly).toContain('MessagePack');
   });
 
   it('that is no JSON any more is refused', () => {
-    expect(() => edited('{"a":1}', (text) => text.replace('}', ''))).toThrow(DecodeError);
-    expect(() => edited('a: 1\nb: 2', (text) => `${text}: [`)).toThrow(DecodeError);
+    expect(() => edited('{"a":1}', (text) => text.replace('}', ''))).toThrow(ProtoDecodeError);
+    expect(() => edited('a: 1\nb: 2', (text) => `${text}: [`)).toThrow(ProtoDecodeError);
   });
 });

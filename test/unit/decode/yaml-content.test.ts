@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { DecodeError } from '../../../src/api/proto-io.ts';
-import { jsonOf } from '../../../src/decode/json-text.ts';
+import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
+import { stringifyDecodedJson } from '../../../src/decode/json-text.ts';
 import { parseYaml } from '../../../src/decode/yaml-text.ts';
 
 it('aliases and merge keys are resolved', () => {
-  expect(jsonOf(parseYaml('a: &a {x: 1, y: 2}\nb: {y: 3, <<: *a}\nc: [*a, k: v]\n'))).toBe(
+  expect(stringifyDecodedJson(parseYaml('a: &a {x: 1, y: 2}\nb: {y: 3, <<: *a}\nc: [*a, k: v]\n'))).toBe(
     '{"a":{"x":1,"y":2},"b":{"y":3,"x":1},"c":[{"x":1,"y":2},{"k":"v"}]}',
   );
 });
@@ -14,7 +14,7 @@ it.each([
   'a: &a [*a]\n',
   '<<: 1\n',
   `a: &a0 [x]\n${Array.from({ length: 40 }, (_, i) => `b${i}: &a${i + 1} [*a${i}, *a${i}]\n`).join('')}`,
-])('is refused (%#)', (text) => expect(() => parseYaml(text)).toThrow(DecodeError));
+])('is refused (%#)', (text) => expect(() => parseYaml(text)).toThrow(ProtoDecodeError));
 
 it('many keys and aliases take linear time, not minutes', () => {
   const text = Array.from({ length: 10_000 }, (_, i) => `a${i}: &a${i} v\nb${i}: *a${i}\n`).join('');

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { Document, parse } from 'yaml';
 import { toYaml } from '../../../src/commands/printers/yaml.ts';
-import { yamlText } from '../../../src/decode/yaml-text.ts';
+import { stringifyYamlDocument } from '../../../src/decode/yaml-text.ts';
 import { random } from '../../support/random.ts';
 
 it('every mixture of blanks, line ends and a letter', () => {
@@ -13,7 +13,7 @@ it('every mixture of blanks, line ends and a letter', () => {
     texts.push(Array.from({ length: 1 + Math.floor(next() * 8) }, () => pieces[Math.floor(next() * pieces.length)]).join(''));
   for (const text of texts) {
     const o = [{ key: text, value: text }];
-    expect(parse(yamlText(new Document(o)))).toEqual(o);
+    expect(parse(stringifyYamlDocument(new Document(o)))).toEqual(o);
     expect(parse(toYaml(JSON.stringify(o)))).toEqual(o);
   }
 });

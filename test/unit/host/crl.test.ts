@@ -1,6 +1,6 @@
 // Lists of revoked certificates, put together by hand: every field that may be absent, and what is no list.
 import { describe, expect, it } from 'vitest';
-import { normalSerial, revokedSerials } from '../../../src/host/crl.ts';
+import { normalizeCertSerial, parseRevokedSerials } from '../../../src/host/crl.ts';
 
 const der = (tag: number, ...inner: (Buffer | readonly number[])[]): Buffer => {
   const content = Buffer.concat(inner.map((i) => Buffer.from(i as Buffer)));
@@ -18,7 +18,7 @@ const later = der(general, Buffer.from('20260201000000Z'));
 const signature = der(bits, [0]);
 const entry = (...serial: number[]): Buffer => der(sequence, der(integer, serial), time);
 const list = (...fields: Buffer[]): Buffer => der(sequence, der(sequence, ...fields), algorithm, signature);
-const serials = (file: Buffer): string[] => [...revokedSerials(file)];
+const serials = (file: Buffer): string[] => [...parseRevokedSerials(file)];
 
 describe('a list', () => {
   it.each<[string, Buffer[], string[]]>([
@@ -57,8 +57,8 @@ it.each<[string, Buffer]>([
   ['an empty number', list(...good, der(sequence, der(sequence, der(integer))))],
   ['an entry that is cut off', list(...good, der(sequence, [sequence, 9, 1]))],
   ['more than 16 MiB', Buffer.concat([list(...good), Buffer.alloc(16 * 1024 * 1024)])],
-])('%s is refused', (_, file) => expect(() => revokedSerials(file)).toThrow('x509: malformed crl'));
+])('%s is refused', (_, file) => expect(() => parseRevokedSerials(file)).toThrow('x509: malformed crl'));
 
 it('serial numbers are compared without their zeros', () => {
-  expect(['00ab', '0', '000', '10'].map(normalSerial)).toEqual(['AB', '0', '0', '10']);
+  expect(['00ab', '0', '000', '10'].map(normalizeCertSerial)).toEqual(['AB', '0', '0', '10']);
 });

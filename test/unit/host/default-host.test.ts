@@ -1,6 +1,6 @@
 // The address to advertise comes from the kernel's tables of routes.
 import { describe, expect, it } from 'vitest';
-import { defaultHost } from '../../../src/host/default-host.ts';
+import { findDefaultRouteAddress } from '../../../src/host/default-host.ts';
 
 const head = 'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT';
 const v4 = (name: string, destination = '00000000', mask = '00000000'): string =>
@@ -19,7 +19,7 @@ const interfaces = {
 
 function found(routes: readonly string[], routes6: readonly string[] = []): string | undefined {
   const files: Readonly<Record<string, readonly string[]>> = { '/proc/net/route': [head, ...routes], '/proc/net/ipv6_route': routes6 };
-  return defaultHost({ readFile: (path) => `${files[path]?.join('\n')}\n`, interfaces: () => interfaces });
+  return findDefaultRouteAddress({ readFile: (path) => `${files[path]?.join('\n')}\n`, interfaces: () => interfaces });
 }
 
 describe('the default host', () => {
@@ -28,7 +28,7 @@ describe('the default host', () => {
     const interfaces = (): never => {
       throw new Error('uv_interface_addresses returned Unknown system error 97');
     };
-    expect(defaultHost({ readFile, interfaces })).toBeUndefined();
+    expect(findDefaultRouteAddress({ readFile, interfaces })).toBeUndefined();
   });
 
   it('is the first address of the interface with the default route', () => {
@@ -46,6 +46,6 @@ describe('the default host', () => {
     const absent = (): never => {
       throw new Error('ENOENT');
     };
-    expect(defaultHost({ readFile: absent, interfaces: () => interfaces })).toBeUndefined();
+    expect(findDefaultRouteAddress({ readFile: absent, interfaces: () => interfaces })).toBeUndefined();
   });
 });

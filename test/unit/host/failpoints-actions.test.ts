@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { afterEach, expect, it, vi } from 'vitest';
-import { FailpointError, Failpoints, loopbackAddress, parseFailpoints, parseTerms } from '../../../src/host/failpoints.ts';
+import { FailpointError, Failpoints, parseLoopbackAddress, parseFailpoints, parseFailpointTerms } from '../../../src/host/failpoints.ts';
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -31,12 +31,12 @@ it.each<[string, string, string | undefined, number, number]>([
   ['sleep(5)', 'sleep', '5', Infinity, 100],
   ['sleep("0s")', 'sleep', '0s', Infinity, 100],
 ])('the term %s', (text, action, value, left, percent) => {
-  expect(parseTerms(text)).toEqual([{ action, value, left, percent }]);
+  expect(parseFailpointTerms(text)).toEqual([{ action, value, left, percent }]);
 });
 
 it('a time may not be negative, and a text that is a list is no value', () => {
   for (const bad of ['sleep("-1s")', 'sleep(-1)', 'sleep()', 'return(["a"])', 'return(1.5)', 'sleep(true)'])
-    expect(() => parseTerms(bad), bad).toThrow(FailpointError);
+    expect(() => parseFailpointTerms(bad), bad).toThrow(FailpointError);
   expect([...parseFailpoints(' a = off ; ;b=return("\\";")')]).toEqual([
     ['a', 'off'],
     ['b', 'return("\\";")'],
@@ -87,5 +87,5 @@ it('a panic ends the process as Go’s does, and lets nobody write or close anyt
 
 it('names are listed in order, and this machine has one', () => {
   expect(new Failpoints({ names: ['b', 'c', 'a'] }).names).toEqual(['a', 'b', 'c']);
-  expect(loopbackAddress('localhost:7')).toEqual({ host: 'localhost', port: 7 });
+  expect(parseLoopbackAddress('localhost:7')).toEqual({ host: 'localhost', port: 7 });
 });

@@ -1,6 +1,6 @@
 // The lock of the single executable, by the system's own call: who has it, who has not, and file systems without locks.
 import { expect, it } from 'vitest';
-import { type Ffi, fromSystem } from '../../../src/host/file-lock.ts';
+import { type FcntlFfi, createFfiFileLock } from '../../../src/host/file-lock.ts';
 
 /** `struct flock` as Linux has it on 64-bit machines: a whole file, from its beginning. */
 const whole = (type: number): number[] => [type, ...new Array<number>(31).fill(0)];
@@ -14,13 +14,13 @@ function kernel(set: number[], found: number): { readonly lock: (fd: number) => 
     flock[0] = found;
     return 0;
   };
-  const ffi: Ffi = {
+  const ffi: FcntlFfi = {
     dlopen: (path, functions) => {
       expect([path, Object.keys(functions)]).toEqual([null, ['fcntl']]);
       return { functions: { fcntl } };
     },
   };
-  return { lock: fromSystem(ffi), asked };
+  return { lock: createFfiFileLock(ffi), asked };
 }
 
 it('a free file is locked for writing, whole', () => {

@@ -1,6 +1,6 @@
 // How values, times and places are written, and which lines are.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { createLog, type HostLog, type LogLevel, timestamp } from '../../../src/host/log.ts';
+import { createLog, type HostLog, type LogLevel, formatLogTimestamp } from '../../../src/host/log.ts';
 
 let lines: string[];
 let flushes: number;
@@ -114,7 +114,7 @@ describe('a time', () => {
     vi.spyOn(Date, 'now').mockReturnValue(wall);
     vi.spyOn(performance, 'now').mockReturnValue(monotonic - performance.timeOrigin);
     vi.spyOn(Date.prototype, 'getTimezoneOffset').mockReturnValue(minutesWest);
-    return timestamp();
+    return formatLogTimestamp();
   };
 
   it.each([

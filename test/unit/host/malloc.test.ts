@@ -1,6 +1,6 @@
 // Memory that the C library holds free: what a single executable tells it, and that other installations leave it alone.
 import { expect, it } from 'vitest';
-import { keepMallocSmall, type MallocFfi } from '../../../src/host/malloc.ts';
+import { limitMallocRetention, type MallocFfi } from '../../../src/host/malloc.ts';
 
 it('free memory stays small, and goes back when it is asked for', () => {
   const asked: unknown[] = [];
@@ -12,7 +12,7 @@ it('free memory stays small, and goes back when it is asked for', () => {
       };
     },
   };
-  const trim = keepMallocSmall(ffi);
+  const trim = limitMallocRetention(ffi);
   // M_TRIM_THRESHOLD and M_MMAP_THRESHOLD of malloc.h.
   const told = [
     [-1, 131_072],
@@ -24,5 +24,5 @@ it('free memory stays small, and goes back when it is asked for', () => {
 });
 
 it('without Node’s interface to C functions nothing is done', () => {
-  expect(keepMallocSmall()).not.toThrow();
+  expect(limitMallocRetention()).not.toThrow();
 });

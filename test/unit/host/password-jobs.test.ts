@@ -1,11 +1,11 @@
 import { compareSync } from 'bcryptjs';
 import { expect, it } from 'vitest';
-import { answerPasswordJob } from '../../../src/host/password-jobs.ts';
+import { runPasswordJob } from '../../../src/host/password-jobs.ts';
 
-const hash = (password: string, cost = 4): ReturnType<typeof answerPasswordJob> =>
-  answerPasswordJob({ id: 5, kind: 'hash', password, cost });
-const compare = (password: string, made: string): ReturnType<typeof answerPasswordJob> =>
-  answerPasswordJob({ id: 6, kind: 'compare', password, hash: made });
+const hash = (password: string, cost = 4): ReturnType<typeof runPasswordJob> =>
+  runPasswordJob({ id: 5, kind: 'hash', password, cost });
+const compare = (password: string, made: string): ReturnType<typeof runPasswordJob> =>
+  runPasswordJob({ id: 6, kind: 'compare', password, hash: made });
 
 it('a hash has Go’s form and a salt of its own, and is known again', () => {
   const [one, two] = [hash('pässword'), hash('pässword')];

@@ -1,14 +1,14 @@
 // The real worker: needs `npm run build`, as every test that starts a thread does.
 import { compareSync } from 'bcryptjs';
 import { afterEach, describe, expect, it } from 'vitest';
-import { PasswordWorker, type PasswordFailure } from '../../../src/host/password-worker.ts';
+import { PasswordWorker, type PasswordJobFailure } from '../../../src/host/password-worker.ts';
 
 let worker: PasswordWorker | undefined;
 afterEach(() => {
   worker?.close();
 });
 const make = (queueMax?: number): PasswordWorker => (worker = new PasswordWorker(queueMax === undefined ? {} : { queueMax }));
-const hash = (w: PasswordWorker, password: string, cost = 4): Promise<{ failure: PasswordFailure | undefined; hash: string }> =>
+const hash = (w: PasswordWorker, password: string, cost = 4): Promise<{ failure: PasswordJobFailure | undefined; hash: string }> =>
   new Promise((done) => {
     w.hash(password, cost, (failure, made) => {
       done({ failure, hash: made });

@@ -1,8 +1,8 @@
 // What a member tells of its process, held against what Node knows by other ways.
 import { closeSync, openSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { processFigures } from '../../../src/host/process-figures.ts';
-import { startRuntimeFigures } from '../../../src/host/runtime-figures.ts';
+import { processMetricReaders } from '../../../src/host/process-figures.ts';
+import { startRuntimeMetrics } from '../../../src/host/runtime-figures.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 /** Keeps the event loop from everything else. */
@@ -14,35 +14,35 @@ function block(ms: number): void {
 describe('the process', () => {
   it('has its memory in bytes', () => {
     const { rss } = process.memoryUsage();
-    expect(processFigures.residentBytes() / rss).toBeGreaterThan(0.5);
-    expect(processFigures.residentBytes() / rss).toBeLessThan(2);
-    expect(processFigures.virtualBytes()).toBeGreaterThan(processFigures.residentBytes());
-    expect(processFigures.virtualBytesMax()).toBeGreaterThan(processFigures.virtualBytes());
+    expect(processMetricReaders.residentBytes() / rss).toBeGreaterThan(0.5);
+    expect(processMetricReaders.residentBytes() / rss).toBeLessThan(2);
+    expect(processMetricReaders.virtualBytes()).toBeGreaterThan(processMetricReaders.residentBytes());
+    expect(processMetricReaders.virtualBytesMax()).toBeGreaterThan(processMetricReaders.virtualBytes());
   });
 
   it('has its time in seconds', () => {
-    const before = processFigures.cpuSeconds();
+    const before = processMetricReaders.cpuSeconds();
     const { user, system } = process.cpuUsage();
     expect(before).toBeCloseTo((user + system) / 1e6, 0);
-    expect(Math.abs(processFigures.startSeconds() - performance.timeOrigin / 1000)).toBeLessThan(0.011);
+    expect(Math.abs(processMetricReaders.startSeconds() - performance.timeOrigin / 1000)).toBeLessThan(0.011);
   });
 
   it('counts the files that it has open', async () => {
     // Others of this process may open and close files meanwhile.
     await until('five more', () => {
-      const before = processFigures.openFds();
+      const before = processMetricReaders.openFds();
       const fds = Array.from({ length: 5 }, () => openSync('/dev/null', 'r'));
-      const more = processFigures.openFds() - before;
+      const more = processMetricReaders.openFds() - before;
       for (const fd of fds) closeSync(fd);
       return more === 5;
     });
-    expect(processFigures.maxFds()).toBeGreaterThan(processFigures.openFds());
-    expect(processFigures.threads()).toBeGreaterThan(1);
+    expect(processMetricReaders.maxFds()).toBeGreaterThan(processMetricReaders.openFds());
+    expect(processMetricReaders.threads()).toBeGreaterThan(1);
   });
 });
 
 it('the event loop tells how late it runs and how busy it is, since the last look', async () => {
-  const figures = startRuntimeFigures();
+  const figures = startRuntimeMetrics();
   expect(figures.loopDelay()).toMatchObject({
     count: 0,
     sum: 0,

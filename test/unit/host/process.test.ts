@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import tty from 'node:tty';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { HostLog } from '../../../src/host/log.ts';
-import { exitWith, keepDebuggerShut, onStopSignal, onUncaught, sameSignalMs } from '../../../src/host/process.ts';
+import { flushLogAndExit, disableDebuggerSignal, onStopSignal, exitOnUncaughtError, signalDebounceMs } from '../../../src/host/process.ts';
 
 let lines: string[];
 const log = {
@@ -86,7 +86,7 @@ describe('a signal', () => {
     expect(lines).toHaveLength(1);
     // As long as somebody listens, it does not end the process.
     expect([added('SIGTERM').length, added('SIGINT').length]).toEqual([1, 1]);
-    await vi.advanceTimersByTimeAsync(sameSignalMs);
+    await vi.advanceTimersByTimeAsync(signalDebounceMs);
     expect([added('SIGTERM'), added('SIGINT')]).toEqual([[], []]);
   });
 
@@ -118,7 +118,7 @@ describe('a signal', () => {
   });
 
   it('that would open the debugger is noted and ignored', () => {
-    keepDebuggerShut(log);
+    disableDebuggerSignal(log);
     process.emit('SIGUSR1', 'SIGUSR1');
     expect([lines.length, lines[0], exit.mock.calls]).toEqual([1, expect.stringContaining('ignored'), []]);
   });
@@ -129,7 +129,7 @@ describe('what nobody caught', () => {
     ['uncaughtException', new Error('why'), '"error":"why"'],
     ['unhandledRejection', 'text', '"error":"text"'],
   ])('ends the process (%s), with a code for it', (event, error, shown) => {
-    onUncaught(log, (e) => (e === error ? 22 : 1));
+    exitOnUncaughtError(log, (e) => (e === error ? 22 : 1));
     added(event)[0]?.(error);
     expect([lines[0]?.startsWith('fatal: stopping after an error that nobody handled'), lines[0]?.includes(shown)]).toEqual([true, true]);
     expect(exit).toHaveBeenCalledExactlyOnceWith(22);
@@ -142,7 +142,7 @@ describe('what nobody caught', () => {
         throw new Error('no log');
       },
     } as HostLog;
-    onUncaught(broken, () => 21);
+    exitOnUncaughtError(broken, () => 21);
     expect(() => added('uncaughtException')[0]?.(new Error('why'))).toThrow('no log');
     expect(exit).toHaveBeenCalledExactlyOnceWith(21);
   });
@@ -152,7 +152,7 @@ it('the last lines are out before the process ends', () => {
   exit.mockImplementation((code) => {
     throw new Error(`exit ${code}`);
   });
-  expect(() => exitWith(log, 20)).toThrow('exit 20');
+  expect(() => flushLogAndExit(log, 20)).toThrow('exit 20');
   expect(lines).toEqual(['flush']);
-  expect(() => exitWith(undefined, 1)).toThrow('exit 1');
+  expect(() => flushLogAndExit(undefined, 1)).toThrow('exit 1');
 });

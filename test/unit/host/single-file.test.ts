@@ -1,11 +1,11 @@
 // Runtimes other than Node lack the module that knows of single executables.
 import { afterEach, expect, it, vi } from 'vitest';
-import { embeddedText } from '../../../src/host/single-file.ts';
+import { readEmbeddedAsset } from '../../../src/host/single-file.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
 it('carries nothing outside a single executable, nor where there can be none', () => {
-  expect(embeddedText('workers/disk.cjs')).toBeUndefined();
+  expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
   vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined as never);
-  expect(embeddedText('workers/disk.cjs')).toBeUndefined();
+  expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
 });

@@ -1,17 +1,17 @@
 // Which messages may come from whom, and which make sense.
 import { expect, test } from 'vitest';
-import { latin1 } from '../../../src/base/bytes.ts';
+import { bytesToLatin1 } from '../../../src/base/bytes.ts';
 import {
-  counterMax,
-  isForwarded,
-  isKnown,
+  termOrIndexMax,
+  isForwardedMessage,
+  isPeerMessageType,
   isLocalMessage,
-  isResponse,
-  isSound,
-  isTransferContext,
-  payloadBytes,
-  transferContext,
-  typeName,
+  isResponseMessage,
+  isWellFormedMessage,
+  isLeaderTransferContext,
+  entriesPayloadBytes,
+  leaderTransferContext,
+  messageTypeName,
 } from '../../../src/raft/message.ts';
 import { MessageType as T, type Message, type Snapshot } from '../../../src/raft/types.ts';
 import { entries, entry, message, voters } from './support.ts';
@@ -22,8 +22,8 @@ const namesOf = (is: (type: number) => boolean): string[] =>
     .map(([name]) => name);
 
 test('each kind of message is for the network, for the member itself, an answer, or passed on', () => {
-  expect(namesOf((type) => !isKnown(type))).toEqual(['MsgHup', 'MsgForgetLeader']);
-  expect([-1, 0.5, 1.5, 24, NaN].filter((type) => isKnown(type))).toEqual([]);
+  expect(namesOf((type) => !isPeerMessageType(type))).toEqual(['MsgHup', 'MsgForgetLeader']);
+  expect([-1, 0.5, 1.5, 24, NaN].filter((type) => isPeerMessageType(type))).toEqual([]);
   expect(namesOf(isLocalMessage)).toEqual([
     'MsgHup',
     'MsgBeat',
@@ -35,16 +35,16 @@ test('each kind of message is for the network, for the member itself, an answer,
     'MsgStorageApply',
     'MsgStorageApplyResp',
   ]);
-  expect(namesOf(isResponse)).toEqual(['MsgAppResp', 'MsgVoteResp', 'MsgHeartbeatResp', 'MsgReadIndexResp', 'MsgPreVoteResp']);
-  expect(namesOf(isForwarded)).toEqual(['MsgProp', 'MsgTransferLeader', 'MsgReadIndex']);
-  expect([typeName(3), typeName(99)]).toEqual(['MsgApp', '99']);
+  expect(namesOf(isResponseMessage)).toEqual(['MsgAppResp', 'MsgVoteResp', 'MsgHeartbeatResp', 'MsgReadIndexResp', 'MsgPreVoteResp']);
+  expect(namesOf(isForwardedMessage)).toEqual(['MsgProp', 'MsgTransferLeader', 'MsgReadIndex']);
+  expect([messageTypeName(3), messageTypeName(99)]).toEqual(['MsgApp', '99']);
 });
 
 test('each number of a message is one that can be counted with', () => {
-  const sound = (over: Partial<Message>): boolean => isSound(message(T.MsgHeartbeat, 2, 1, over));
+  const sound = (over: Partial<Message>): boolean => isWellFormedMessage(message(T.MsgHeartbeat, 2, 1, over));
   for (const field of ['term', 'logTerm', 'index', 'commit', 'rejectHint'] as const) {
-    expect([0, counterMax].map((value) => sound({ [field]: value }))).toEqual([true, true]);
-    expect([-1, 0.5, counterMax + 1].map((value) => sound({ [field]: value }))).toEqual([false, false, false]);
+    expect([0, termOrIndexMax].map((value) => sound({ [field]: value }))).toEqual([true, true]);
+    expect([-1, 0.5, termOrIndexMax + 1].map((value) => sound({ [field]: value }))).toEqual([false, false, false]);
   }
 });
 
@@ -60,13 +60,13 @@ test.each<[string, Partial<Message>, boolean]>([
   ['behind an entry of its own term', { logTerm: 3 }, true],
   ['behind an entry of a later term', { logTerm: 4 }, false],
 ])('a MsgApp %s', (_, over, sound) => {
-  expect(isSound(message(T.MsgApp, 2, 1, { term: 3, index: 4, logTerm: 1, ...over }))).toBe(sound);
+  expect(isWellFormedMessage(message(T.MsgApp, 2, 1, { term: 3, index: 4, logTerm: 1, ...over }))).toBe(sound);
 });
 
 test('a snapshot has a place in a log, no later than its sender’s term', () => {
-  const sound = (snapshot: Snapshot | undefined): boolean => isSound(message(T.MsgSnap, 2, 1, { term: 3, snapshot }));
+  const sound = (snapshot: Snapshot | undefined): boolean => isWellFormedMessage(message(T.MsgSnap, 2, 1, { term: 3, snapshot }));
   const at = (index: number, term: number): Snapshot => ({ data: new Uint8Array(0), metadata: { index, term, confState: voters(1) } });
-  expect([at(1, 3), at(counterMax, 0)].map(sound)).toEqual([true, true]);
+  expect([at(1, 3), at(termOrIndexMax, 0)].map(sound)).toEqual([true, true]);
   const bad = [
     undefined,
     { data: new Uint8Array(0), metadata: undefined },
@@ -74,24 +74,24 @@ test('a snapshot has a place in a log, no later than its sender’s term', () =>
     at(1, 4),
     at(1, -1),
     at(1.5, 3),
-    at(counterMax + 1, 3),
+    at(termOrIndexMax + 1, 3),
   ];
   expect(bad.filter(sound)).toEqual([]);
 });
 
 test('a campaign that the leader asked for is known by etcd’s word for it', () => {
-  expect(latin1(transferContext)).toBe('CampaignTransfer');
-  expect(isTransferContext(transferContext.slice())).toBe(true);
+  expect(bytesToLatin1(leaderTransferContext)).toBe('CampaignTransfer');
+  expect(isLeaderTransferContext(leaderTransferContext.slice())).toBe(true);
   const others = [
     new Uint8Array(0),
-    new Uint8Array(transferContext.length),
-    transferContext.subarray(1),
-    new Uint8Array([...transferContext, 0]),
+    new Uint8Array(leaderTransferContext.length),
+    leaderTransferContext.subarray(1),
+    new Uint8Array([...leaderTransferContext, 0]),
   ];
-  expect(others.filter(isTransferContext)).toEqual([]);
+  expect(others.filter(isLeaderTransferContext)).toEqual([]);
 });
 
 test('what entries carry is their data', () => {
-  expect(payloadBytes([])).toBe(0);
-  expect(payloadBytes([3, 0, 4].map((length, i) => entry(i + 1, 1, new Uint8Array(length))))).toBe(7);
+  expect(entriesPayloadBytes([])).toBe(0);
+  expect(entriesPayloadBytes([3, 0, 4].map((length, i) => entry(i + 1, 1, new Uint8Array(length))))).toBe(7);
 });

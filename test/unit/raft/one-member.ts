@@ -1,6 +1,6 @@
 /** One raft machine, number 1, whose peers are what the test says. Its disk and its state machine keep up. */
 import { SeededRandom, type Random } from '../../../src/base/random.ts';
-import { changeOf } from '../../../src/raft/confchange/codec.ts';
+import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import type { RaftConfig, StepResult } from '../../../src/raft/machine.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';
 import { MessageType, type ConfState, type Message } from '../../../src/raft/types.ts';
@@ -51,7 +51,7 @@ export class OneMember {
       out.push(...ready.messagesAfterAppend.map((m) => textOfMessage(m)));
       if (ready.snapshot?.metadata !== undefined) node.applied(ready.snapshot.metadata.index);
       for (const entry of ready.committedEntries) {
-        const change = changeOf(entry);
+        const change = decodeConfChangeEntry(entry);
         if (change !== undefined) node.applyConfChange(change);
         node.applied(entry.Index);
       }

@@ -1,7 +1,7 @@
 // Terms, votes and roles of one member, and what a configuration or a snapshot makes of it.
 import { expect, test } from 'vitest';
 import { StateType } from '../../../src/raft/machine.ts';
-import { transferContext } from '../../../src/raft/message.ts';
+import { leaderTransferContext } from '../../../src/raft/message.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import { ConfChangeType, MessageType as T, type ConfState, type Message } from '../../../src/raft/types.ts';
 import { configOf, leaderOf, OneMember, steadyRandom } from './one-member.ts';
@@ -102,7 +102,7 @@ test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message
 test.each<[string, boolean, number, Uint8Array, number]>([
   ['that hears a leader', true, 9, empty, 5],
   ['that has not heard it for an election timeout', true, 10, empty, 9],
-  ['that the leader itself sent the candidate to', true, 0, transferContext, 9],
+  ['that the leader itself sent the candidate to', true, 0, leaderTransferContext, 9],
   ['without CheckQuorum', false, 0, empty, 9],
 ])('a candidate of a later term meets a member %s', (_, checkQuorum, ticks, context, term) => {
   const member = new OneMember(voters(1, 2, 3), { checkQuorum, initial: inTerm5 });

@@ -5,7 +5,7 @@
 import { expect } from 'vitest';
 import { MessageCodec } from '../../../src/api/gen/raftpb.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { changeOf, encodeConfChange, isConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
+import { decodeConfChangeEntry, encodeConfChange, isConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import { copyConfState, equalConfState, isMemberIn, isVoterIn } from '../../support/conf-state.ts';
 import { StateType, type Ready } from '../../../src/raft/machine.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';
@@ -13,7 +13,7 @@ import {
   ConfChangeType,
   EntryType,
   MessageType,
-  noMember,
+  noMemberId,
   type ConfState,
   type Entry,
   type HardState,
@@ -271,7 +271,7 @@ export class RandomCluster {
         continue;
       }
       same(next.Index, member.machine.applied + 1, 'applied in order');
-      const change = isConfChangeEntry(next) ? changeOf(next) : undefined;
+      const change = isConfChangeEntry(next) ? decodeConfChangeEntry(next) : undefined;
       if (change !== undefined) member.machine.confState = member.node.applyConfChange(change);
       member.machine.applied = next.Index;
       member.machine.hash = chain(member.machine.hash, next);
@@ -434,8 +434,8 @@ export class RandomCluster {
 
   #recordVote(voter: MemberId, term: number, candidate: MemberId): void {
     const key = `${voter} in ${term}`;
-    const known = this.#voteOf.get(key) ?? noMember;
-    if (known === noMember) this.#voteOf.set(key, candidate);
+    const known = this.#voteOf.get(key) ?? noMemberId;
+    if (known === noMemberId) this.#voteOf.set(key, candidate);
     else same(candidate, known, `one vote of ${key}`);
   }
 
@@ -459,11 +459,11 @@ function bootstrapDisk(count: number, machine: Machine): Disk {
     Index: i + 1,
     Data: encodeConfChange({ id: 0n, type: ConfChangeType.ConfChangeAddNode, nodeId: BigInt(i + 1), context: new Uint8Array(0) }),
   }));
-  return { ...emptyDisk(machine), hardState: { term: 1, vote: noMember, commit: count }, entries };
+  return { ...emptyDisk(machine), hardState: { term: 1, vote: noMemberId, commit: count }, entries };
 }
 
 function emptyDisk(machine: Machine): Disk {
-  return { hardState: { term: 0, vote: noMember, commit: 0 }, entries: [], snapshotIndex: 0, snapshotTerm: 0, machine };
+  return { hardState: { term: 0, vote: noMemberId, commit: 0 }, entries: [], snapshotIndex: 0, snapshotTerm: 0, machine };
 }
 
 function machineIn(snapshot: Snapshot): Machine {

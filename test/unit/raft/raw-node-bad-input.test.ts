@@ -1,7 +1,7 @@
 // Whatever the network brings, the machine does not throw (G-R-10); and what it hands out stays consistent.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { changeOf } from '../../../src/raft/confchange/codec.ts';
+import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';
 import { RaftStateError } from '../../../src/raft/recovery.ts';
 import type { Entry, Message } from '../../../src/raft/types.ts';
@@ -106,7 +106,7 @@ test('S-045: random messages, in every role', () => {
         for (const e of ready.committedEntries) {
           if (e.Index !== applied + 1) expect.fail(`${e.Index} is applied after ${applied}`);
           applied = e.Index;
-          const change = changeOf(e);
+          const change = decodeConfChangeEntry(e);
           if (change !== undefined) node.applyConfChange(change);
         }
         node.applied(applied);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { StateType, type RaftConfig } from '../../../src/raft/machine.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';
 import { EntryType } from '../../../src/raft/types.ts';
-import { encodeConfChange, changeOf } from '../../../src/raft/confchange/codec.ts';
+import { encodeConfChange, decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import { raftConfig, voters } from './support.ts';
 
 const empty = new Uint8Array(0);
@@ -83,7 +83,7 @@ test('bootstraps from committed configuration entries, with or without the voter
     expect(rd.entries).toEqual([]);
     expect(rd.hardState).toBeUndefined();
     expect(rd.committedEntries).toHaveLength(1);
-    const change = changeOf(rd.committedEntries[0]!);
+    const change = decodeConfChangeEntry(rd.committedEntries[0]!);
     expect(node.applyConfChange(change!).voters).toEqual([1n]);
     node.applied(1);
     node.appendDone(rd.token);

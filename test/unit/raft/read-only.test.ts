@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
-import { ReadOnly, readRequestsMax } from '../../../src/raft/read-only.ts';
+import { ReadIndexQueue, pendingReadIndexMax } from '../../../src/raft/read-only.ts';
 
 const context = (n: number): Uint8Array => new Uint8Array([n]);
 
 test('confirms up to the number that was answered, oldest first', () => {
-  const reads = new ReadOnly();
+  const reads = new ReadIndexQueue();
   expect(reads.context()).toBeUndefined();
   for (let i = 1; i <= 3; i++) reads.add({ from: 1n, context: context(i) }, 10 + i);
   const third = reads.context();
   expect(third).toHaveLength(8);
   expect(reads.answered(2n, third ?? new Uint8Array(0))).toBe(true);
-  expect([reads.answeredBy(1n, 1n), reads.answeredBy(2n, 1n), reads.answeredBy(3n, 1n)]).toEqual([3, 3, 0]);
+  expect([reads.ackedSequence(1n, 1n), reads.ackedSequence(2n, 1n), reads.ackedSequence(3n, 1n)]).toEqual([3, 3, 0]);
   expect(reads.confirm(0)).toEqual([]);
   expect(reads.confirm(2).map((r) => r.index)).toEqual([11, 12]);
   expect(reads.size).toBe(1);
@@ -18,7 +18,7 @@ test('confirms up to the number that was answered, oldest first', () => {
 });
 
 test('ignores contexts that it never sent, and answers that come late', () => {
-  const reads = new ReadOnly();
+  const reads = new ReadIndexQueue();
   reads.add({ from: 1n, context: context(1) }, 1);
   const first = reads.context() ?? new Uint8Array(0);
   reads.add({ from: 1n, context: context(2) }, 1);
@@ -28,25 +28,25 @@ test('ignores contexts that it never sent, and answers that come late', () => {
   }
   reads.answered(2n, second);
   reads.answered(2n, first);
-  expect(reads.answeredBy(2n, 1n)).toBe(2);
+  expect(reads.ackedSequence(2n, 1n)).toBe(2);
 });
 
 test('refuses more than its limit', () => {
-  const reads = new ReadOnly();
+  const reads = new ReadIndexQueue();
   let taken = 0;
-  while (taken <= readRequestsMax && reads.add({ from: 1n, context: context(1) }, 1)) taken++;
-  expect(taken).toBe(readRequestsMax);
+  while (taken <= pendingReadIndexMax && reads.add({ from: 1n, context: context(1) }, 1)) taken++;
+  expect(taken).toBe(pendingReadIndexMax);
 });
 
 test('a new leadership counts anew, and knows of no answer', () => {
-  const reads = new ReadOnly();
+  const reads = new ReadIndexQueue();
   for (let i = 0; i < 2; i++) reads.add({ from: 1n, context: context(i) }, 1);
   reads.answered(2n, reads.context() ?? new Uint8Array(0));
   reads.clear();
-  expect([reads.size, reads.context(), reads.answeredBy(1n, 1n), reads.answeredBy(2n, 1n)]).toEqual([0, undefined, 0, 0]);
+  expect([reads.size, reads.context(), reads.ackedSequence(1n, 1n), reads.ackedSequence(2n, 1n)]).toEqual([0, undefined, 0, 0]);
   reads.add({ from: 3n, context: context(7) }, 5);
   expect([...(reads.context() ?? [])]).toEqual([0, 0, 0, 0, 0, 0, 0, 1]);
   // As it lies in a message.
   expect(reads.answered(2n, new Uint8Array([9, 0, 0, 0, 0, 0, 0, 0, 1]).subarray(1))).toBe(true);
-  expect(reads.confirm(reads.answeredBy(2n, 1n))).toEqual([{ from: 3n, context: context(7), index: 5, sequence: 1 }]);
+  expect(reads.confirm(reads.ackedSequence(2n, 1n))).toEqual([{ from: 3n, context: context(7), index: 5, sequence: 1 }]);
 });

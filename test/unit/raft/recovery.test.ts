@@ -1,7 +1,7 @@
 // What a member makes of its disk: the hard state may lag behind the log, and never the other way round.
 import { expect, test } from 'vitest';
 import type { RaftConfig } from '../../../src/raft/machine.ts';
-import { RaftStateError, recoveredState } from '../../../src/raft/recovery.ts';
+import { RaftStateError, recoverRaftState } from '../../../src/raft/recovery.ts';
 import type { Entry, HardState } from '../../../src/raft/types.ts';
 import { configOf } from './one-member.ts';
 import { confStateWith, entries, entry, voters } from './support.ts';
@@ -10,7 +10,7 @@ const hardState = (term: number, vote: bigint, commit: number): HardState => ({ 
 const change = (index: number, term = 1): Entry => entry(index, term, new Uint8Array(0), 1);
 
 function recovered(initial: Partial<RaftConfig['initial']>): object {
-  const { term, vote, log } = recoveredState(configOf(voters(1, 2, 3), { initial }));
+  const { term, vote, log } = recoverRaftState(configOf(voters(1, 2, 3), { initial }));
   return { term, vote, last: log.snapshotIndex + log.entries.length, committed: log.committed, applied: log.applied };
 }
 

@@ -1,7 +1,7 @@
 // What a leader does with proposals, answers and reads at the borders of its limits.
 import { expect, test } from 'vitest';
 import { StateType } from '../../../src/raft/machine.ts';
-import { readRequestsMax } from '../../../src/raft/read-only.ts';
+import { pendingReadIndexMax } from '../../../src/raft/read-only.ts';
 import { ConfChangeType, MessageType as T, type ConfChangeV2, type Entry } from '../../../src/raft/types.ts';
 import { leaderOf, OneMember, type Settings } from './one-member.ts';
 import { confStateWith, entries, entry, voters } from './support.ts';
@@ -67,15 +67,15 @@ test('reads that come before the first commit of the term wait for it, so many a
   leader.step(T.MsgVoteResp, 2);
   leader.run();
   let taken = 0;
-  while (taken <= readRequestsMax && leader.node.readIndex(text('a')) === 'ok') taken++;
-  expect([taken, leader.run()]).toEqual([readRequestsMax, []]);
+  while (taken <= pendingReadIndexMax && leader.node.readIndex(text('a')) === 'ok') taken++;
+  expect([taken, leader.run()]).toEqual([pendingReadIndexMax, []]);
   leader.step(T.MsgAppResp, 2, { index: 1 });
   leader.run();
   const context = new Uint8Array(8);
-  new DataView(context.buffer).setUint32(4, readRequestsMax);
+  new DataView(context.buffer).setUint32(4, pendingReadIndexMax);
   leader.step(T.MsgHeartbeatResp, 2, { context });
   const answers = leader.run();
-  expect([answers.length, new Set(answers)]).toEqual([readRequestsMax, new Set(['a may be read at 1'])]);
+  expect([answers.length, new Set(answers)]).toEqual([pendingReadIndexMax, new Set(['a may be read at 1'])]);
 });
 
 test('an answer for entries that were never sent is none', () => {

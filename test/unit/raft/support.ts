@@ -2,7 +2,7 @@
 import { SeededRandom } from '../../../src/base/random.ts';
 import { emptyConfState, type ConfState, type Entry, type MemberId, type Message } from '../../../src/raft/types.ts';
 import type { RaftConfig, RaftLogger } from '../../../src/raft/machine.ts';
-import { newMessage } from '../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../src/raft/message.ts';
 
 export const silentLog: RaftLogger = { info() {}, warn() {}, debug() {} };
 
@@ -49,5 +49,5 @@ export function entries(first: number, ...terms: number[]): Entry[] {
 }
 
 export function message(type: number, from: MemberId | number, to: MemberId | number, over: Partial<Message> = {}): Message {
-  return { ...newMessage(type, BigInt(to)), from: BigInt(from), ...over };
+  return { ...newRaftMessage(type, BigInt(to)), from: BigInt(from), ...over };
 }

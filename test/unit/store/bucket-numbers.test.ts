@@ -1,14 +1,14 @@
 // On disk a bucket is a number. These are in every store there is: this list may grow at its end and never change.
 import { expect, it } from 'vitest';
 import { bucketNames } from '../../../src/store/backend.ts';
-import { bucketName, bucketNumber } from '../../../src/store/bucket-numbers.ts';
+import { bucketNumberToName, bucketNameToNumber } from '../../../src/store/bucket-numbers.ts';
 
 it('every bucket has the number it always had', () => {
   const numbers = ['alarm', 'auth', 'authRoles', 'authUsers', 'cluster', 'lease', 'members', 'members_removed', 'meta'];
-  expect([...bucketNames].map(bucketNumber).sort((a, b) => a - b)).toEqual(numbers.map((_, i) => i));
+  expect([...bucketNames].map(bucketNameToNumber).sort((a, b) => a - b)).toEqual(numbers.map((_, i) => i));
   for (const [number, name] of numbers.entries()) {
-    expect(bucketName(number)).toBe(name);
-    expect(bucketNumber(bucketName(number))).toBe(number);
+    expect(bucketNumberToName(number)).toBe(name);
+    expect(bucketNameToNumber(bucketNumberToName(number))).toBe(number);
   }
-  expect(() => bucketName(numbers.length)).toThrow('the bucket number is known');
+  expect(() => bucketNumberToName(numbers.length)).toThrow('the bucket number is known');
 });

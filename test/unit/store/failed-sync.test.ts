@@ -3,12 +3,12 @@ import { DiskError } from '../../../src/base/disk.ts';
 import { silentLog, type Log } from '../../../src/base/log.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import {
-  clearFailedSync,
-  failedSyncName,
-  failedSyncSeen,
-  isFailedSync,
-  markFailedSync,
-  writeAnew,
+  clearFailedSyncMarker,
+  failedSyncMarkerName,
+  hasFailedSyncMarker,
+  isFailedSyncError,
+  writeFailedSyncMarker,
+  rewriteFileDurably,
 } from '../../../src/store/failed-sync.ts';
 import { type SickFiles, type SickOp, SimDisk } from '../../simulation/sim-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -24,21 +24,21 @@ function newDisk(): SimDisk {
 
 test('the mark is seen after the process ended, not after a power failure that lost it', () => {
   const disk = newDisk();
-  markFailedSync({ disk, dir: 'data', log: silentLog }, failed);
+  writeFailedSyncMarker({ disk, dir: 'data', log: silentLog }, failed);
   disk.kill();
-  expect(failedSyncSeen(disk, 'data')).toBe(true);
+  expect(hasFailedSyncMarker(disk, 'data')).toBe(true);
   disk.crash();
-  expect(failedSyncSeen(disk, 'data')).toBe(false);
+  expect(hasFailedSyncMarker(disk, 'data')).toBe(false);
 });
 
 test('only what may have left pages behind is marked', () => {
   const disk = newDisk();
-  expect(isFailedSync(new DiskError({ code: 'EIO', op: 'syncDir', path: 'data' }))).toBe(true);
+  expect(isFailedSyncError(new DiskError({ code: 'EIO', op: 'syncDir', path: 'data' }))).toBe(true);
   // A worker that died said nothing of its syncs.
-  expect(isFailedSync(new DiskError({ code: 'EIO', op: 'thread', path: 'wal' }))).toBe(true);
+  expect(isFailedSyncError(new DiskError({ code: 'EIO', op: 'thread', path: 'wal' }))).toBe(true);
   for (const error of [new DiskError({ code: 'ENOSPC', op: 'write', path: 'data/log' }), new Error('sync')]) {
-    markFailedSync({ disk, dir: 'data', log: silentLog }, error);
-    expect(failedSyncSeen(disk, 'data')).toBe(false);
+    writeFailedSyncMarker({ disk, dir: 'data', log: silentLog }, error);
+    expect(hasFailedSyncMarker(disk, 'data')).toBe(false);
   }
 });
 
@@ -47,10 +47,10 @@ test('a full disk has room for the mark; one that takes no name is told of in th
   const errors: string[] = [];
   const log: Log = { ...silentLog, error: (m) => void errors.push(m) };
   disk.faults.freeBytes = 0;
-  markFailedSync({ disk, dir: 'data', log }, failed);
-  expect(failedSyncSeen(disk, 'data')).toBe(true);
+  writeFailedSyncMarker({ disk, dir: 'data', log }, failed);
+  expect(hasFailedSyncMarker(disk, 'data')).toBe(true);
   expect(errors).toEqual([]);
-  markFailedSync({ disk, dir: 'elsewhere', log }, failed);
+  writeFailedSyncMarker({ disk, dir: 'elsewhere', log }, failed);
   expect(errors).toEqual([expect.stringContaining('restart the machine')]);
 });
 
@@ -62,15 +62,15 @@ test('a file written anew is on the disk, whatever a failed sync had done to it'
   file.write(content, 0);
   disk.faults.syncError = 1;
   expect(() => file.sync()).toThrow('EIO');
-  markFailedSync({ disk, dir: 'data', log: silentLog }, failed);
+  writeFailedSyncMarker({ disk, dir: 'data', log: silentLog }, failed);
   disk.faults.syncError = 0;
   disk.kill();
   const read = disk.open(path, { write: true });
   // What a former try left.
   disk.open('data/new.tmp', { write: true, create: true }).close();
-  const anew = writeAnew({ disk, log: silentLog }, read, { path, temporary: 'data/new.tmp', bytes: content.length, length: 1 << 22 });
+  const anew = rewriteFileDurably({ disk, log: silentLog }, read, { path, temporary: 'data/new.tmp', bytes: content.length, length: 1 << 22 });
   expect(disk.open(path, { write: true }).lock()).toBe(false);
-  clearFailedSync(disk, 'data');
+  clearFailedSyncMarker(disk, 'data');
   disk.crash();
   expect(() => anew.size()).toThrow();
   expect(disk.list('data')).toEqual(['log']);
@@ -79,7 +79,7 @@ test('a file written anew is on the disk, whatever a failed sync had done to it'
   after.read(there, 0);
   expect(Buffer.from(there).equals(content)).toBe(true);
   expect(after.size()).toBe(1 << 22);
-  expect(disk.stat(`data/${failedSyncName}`)).toBeUndefined();
+  expect(disk.stat(`data/${failedSyncMarkerName}`)).toBeUndefined();
 });
 
 test.each<[string, SickFiles['code'], SickOp]>([
@@ -105,7 +105,7 @@ test.each<[string, SickFiles['code'], SickOp]>([
   // Open for reading, as a finished segment is.
   const read = disk.open(path, { write: false });
   const to = { path, temporary: 'data/new.tmp', bytes: content.length, length: 1 << 21 };
-  expect(writeAnew({ disk, log: silentLog }, read, to)).toBe(read);
+  expect(rewriteFileDurably({ disk, log: silentLog }, read, to)).toBe(read);
   expect(disk.list('data')).toEqual(['log']);
   disk.crash();
   const there = new Uint8Array(1 << 21);
@@ -120,7 +120,7 @@ test('a file that cannot be synced at all stays as it was, and the error is told
   file.write(new Uint8Array([1, 2, 3]), 0);
   disk.faults.syncError = 1;
   const to = { path: 'data/log', temporary: 'data/new.tmp', bytes: 3, length: 3 };
-  expect(() => writeAnew({ disk, log: silentLog }, file, to)).toThrow('sync data/log: EIO');
+  expect(() => rewriteFileDurably({ disk, log: silentLog }, file, to)).toThrow('sync data/log: EIO');
   expect(file.size()).toBe(3);
   expect(disk.list('data')).toEqual(['log']);
 });

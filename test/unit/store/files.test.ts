@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { copyContent, makeDirs, parentOf, removeInBackground, tryUnlink, usedBytes } from '../../../src/store/files.ts';
+import { copyFileBytes, makeDirsDurably, parentDirPath, removeDirInBackground, tryUnlink, lengthWithoutTrailingZeros } from '../../../src/store/files.ts';
 import { SimDisk } from '../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -14,7 +14,7 @@ it.each([
   ['data', '.'],
   ['/d/x', '/d'],
 ])('%s lies in %s', (path, parent) => {
-  expect(parentOf(path)).toBe(parent);
+  expect(parentDirPath(path)).toBe(parent);
 });
 
 it('directories outlive a power loss with all that were missing above them', () => {
@@ -28,8 +28,8 @@ it('directories outlive a power loss with all that were missing above them', () 
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
   disk.mkdir('/there', 0o755);
   disk.settle();
-  makeDirs(disk, '/there/a/b/c', 0o700);
-  makeDirs(disk, '/there/a/b/c', 0o700);
+  makeDirsDurably(disk, '/there/a/b/c', 0o700);
+  makeDirsDurably(disk, '/there/a/b/c', 0o700);
   disk.crash();
   expect(disk.stat('/there/a/b/c')).toMatchObject({ isDirectory: true, mode: 0o700 });
 });
@@ -40,13 +40,13 @@ it.each([0, 1, block - 1, block, block + 1, 2 * block + 5])('copies the first %d
   const content = new SeededRandom(bytes + 1).bytes(bytes + 100);
   from.write(content, 0);
   const into = disk.open('/into', { write: true, create: true });
-  copyContent(from, into, bytes);
+  copyFileBytes(from, into, bytes);
   expect(into.size()).toBe(bytes);
   const copied = Buffer.alloc(bytes);
   into.read(copied, 0);
   expect(copied.equals(content.subarray(0, bytes))).toBe(true);
   // A file that ends too early has lost something.
-  expect(() => copyContent(from, into, bytes + 101)).toThrow('read /from: EIO');
+  expect(() => copyFileBytes(from, into, bytes + 101)).toThrow('read /from: EIO');
 });
 
 it.each([
@@ -62,7 +62,7 @@ it.each([
   const file = makeDisk().open('/file', { write: true, create: true });
   file.truncate(length);
   if (used > 0) file.write(Buffer.of(1), used - 1);
-  expect(usedBytes(file)).toBe(used);
+  expect(lengthWithoutTrailingZeros(file)).toBe(used);
 });
 
 it('says whether a file that nobody needs is gone', () => {
@@ -92,7 +92,7 @@ it.each<[string, string | undefined, readonly string[]]>([
   const thread = disk.thread();
   let over = 0;
   const remove = (dir: string): void =>
-    removeInBackground({ disk, dir, aside: 'top/aside', submit: (ops, done) => (thread.submit(ops, done), true), done: () => over++ });
+    removeDirInBackground({ disk, dir, aside: 'top/aside', submit: (ops, done) => (thread.submit(ops, done), true), done: () => over++ });
   remove('top/dir');
   expect(disk.stat('top/dir') === undefined).toBe(failing !== 'rename');
   while (clock.step());

@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { RangeSet, storeEnd, storeRange } from '../../../src/store/key-ranges.ts';
+import { KeyRangeSet, toStoreRangeEnd, toStoreKeyRange } from '../../../src/store/key-ranges.ts';
 
 describe('range ends', () => {
   it('are read in one way', () => {
-    expect(storeEnd(Buffer.alloc(0))).toBeUndefined();
-    expect(storeEnd(Buffer.of(0))).toHaveLength(0);
-    expect(storeEnd(Buffer.from('b'))).toEqual(Buffer.from('b'));
-    expect(storeEnd(Buffer.of(0, 0))).toEqual(Buffer.of(0, 0));
-    expect(storeRange(Buffer.from('a'), Buffer.alloc(0))).toEqual({ key: Buffer.from('a'), end: undefined });
+    expect(toStoreRangeEnd(Buffer.alloc(0))).toBeUndefined();
+    expect(toStoreRangeEnd(Buffer.of(0))).toHaveLength(0);
+    expect(toStoreRangeEnd(Buffer.from('b'))).toEqual(Buffer.from('b'));
+    expect(toStoreRangeEnd(Buffer.of(0, 0))).toEqual(Buffer.of(0, 0));
+    expect(toStoreKeyRange(Buffer.from('a'), Buffer.alloc(0))).toEqual({ key: Buffer.from('a'), end: undefined });
   });
 });
 
 describe('RangeSet', () => {
   it('joins what touches and keeps gaps', () => {
-    const set = new RangeSet();
+    const set = new KeyRangeSet();
     set.add('a', 'c');
     set.add('c', 'e');
     expect(set.covers('a', 'e')).toBe(true);
@@ -27,7 +27,7 @@ describe('RangeSet', () => {
   });
 
   it('leaves out ranges that hold no key', () => {
-    const set = new RangeSet();
+    const set = new KeyRangeSet();
     set.add('b', '\0');
     set.add('b', 'b');
     expect(set.has('b')).toBe(false);
@@ -39,7 +39,7 @@ describe('RangeSet', () => {
     let wrong = 0;
     const letter = (): string => String.fromCharCode(97 + (random.u32() % 20));
     for (let round = 0; round < 60; round++) {
-      const set = new RangeSet();
+      const set = new KeyRangeSet();
       const held = new Set<string>();
       for (let i = 0; i < 8; i++) {
         const start = letter();
@@ -61,7 +61,7 @@ describe('RangeSet', () => {
   });
 
   it('takes ten thousand ranges', () => {
-    const set = new RangeSet();
+    const set = new KeyRangeSet();
     for (let i = 0; i < 10_000; i++)
       set.add(`k${String((i * 7919) % 10_000).padStart(6, '0')}`, `k${String((i * 7919) % 10_000).padStart(6, '0')}\0`);
     expect(set.has('k005000')).toBe(true);

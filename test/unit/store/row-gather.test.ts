@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../src/api/gen/mvccpb.ts';
-import { framedBytes, RowGather } from '../../../src/store/row-gather.ts';
+import { framedRowBytes, RangeRowCollector } from '../../../src/store/row-gather.ts';
 
 const row = (i: number, bytes: number): Uint8Array =>
   KeyValue.encode({ ...KeyValue.create(), key: Buffer.from(`k${i}`), value: Buffer.alloc(bytes, i) });
 
 it('gathers rows of every length as a range response has them', () => {
-  const gather = new RowGather();
+  const gather = new RangeRowCollector();
   const sizes = [0, 1, 100, 117, 127, 128, 8000, 8192, 16_384, 131_072, 300_000, 5, 70_000, 70_000];
   for (const [i, n] of sizes.entries()) {
     const bytes = row(i, n);
@@ -22,7 +22,7 @@ it('gathers rows of every length as a range response has them', () => {
 
 it('takes the last row back, also the first one of a part', () => {
   for (const before of [0, 1, 26, 27, 28, 29]) {
-    const gather = new RowGather();
+    const gather = new RangeRowCollector();
     for (let i = 0; i < before; i++) gather.add(row(i, 300), 0, row(i, 300).length);
     const odd = row(200, 9000);
     gather.add(odd, 0, odd.length);
@@ -34,15 +34,15 @@ it('takes the last row back, also the first one of a part', () => {
 });
 
 it('takes rows that are framed, and gives parts while it goes on', () => {
-  const one = new RowGather();
+  const one = new RangeRowCollector();
   const parts: Uint8Array[] = [];
   const expected: number[] = [];
   for (let i = 0; i < 60; i++) {
     const rows = Array.from({ length: 1 + (i % 4) }, (_, n) => row(n, 1 + ((i * 7919) % 30_000)));
-    const framed = new RowGather();
+    const framed = new RangeRowCollector();
     for (const r of rows) framed.add(r, 0, r.length);
     const bytes = Buffer.concat(framed.take());
-    const last = framedBytes((rows.at(-1) as Uint8Array).length);
+    const last = framedRowBytes((rows.at(-1) as Uint8Array).length);
     one.addFramed(bytes, rows.length, last);
     // Its last row may lie in two parts.
     if (i % 3 === 2) one.dropLast();

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
-import { lendList, returnList } from '../../../src/store/version-list.ts';
+import { acquireVersionList, releaseVersionList } from '../../../src/store/version-list.ts';
 
 it('lists that come back are empty for the next reader, and nobody has one that another has', () => {
-  const lists = Array.from({ length: 20 }, lendList);
+  const lists = Array.from({ length: 20 }, acquireVersionList);
   expect(new Set(lists).size).toBe(20);
   for (const list of lists) {
     list.add(1, 2, 3, 4, 5);
-    returnList(list);
+    releaseVersionList(list);
   }
-  const again = Array.from({ length: 20 }, lendList);
+  const again = Array.from({ length: 20 }, acquireVersionList);
   expect(new Set(again).size).toBe(20);
   expect(again.every((list) => list.count === 0)).toBe(true);
   // Eight are kept, and no more.

@@ -4,10 +4,10 @@ import { KV, Lease } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
 import type { CallTracer } from '../../../src/base/trace.ts';
 import { Client } from '../../../src/client/client.ts';
-import { HandlerTable, type StreamCall, type UnaryCall } from '../../../src/wire/call.ts';
-import { canceledStatus, closedStatus, deadlineStatus } from '../../../src/wire/channel-options.ts';
+import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../src/wire/call.ts';
+import { canceledStatus, channelClosedStatus, deadlineExceededStatus } from '../../../src/wire/channel-options.ts';
 import { InProcessChannel, type InProcessOptions } from '../../../src/wire/in-process.ts';
-import type { WireObserver } from '../../../src/wire/observer.ts';
+import type { GrpcCallObserver } from '../../../src/wire/observer.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { nextTurn } from '../../support/wait.mjs';
 
@@ -27,7 +27,7 @@ let counted: { started: number; ended: Ended[]; received: number[]; sent: number
 /** What the handler of a range does. */
 let answer: (call: RangeCall) => void;
 
-const observer: WireObserver = {
+const observer: GrpcCallObserver = {
   method: () => ({
     started: () => void counted.started++,
     handled: (_call, code, ms) => void counted.ended.push({ code, ms }),
@@ -38,7 +38,7 @@ const observer: WireObserver = {
 const tracer = { call: () => ({ finish: (code: number) => void counted.spans.push(code) }) } as unknown as CallTracer;
 
 function open(more: Partial<InProcessOptions> = {}): InProcessChannel {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   table.addUnary(KV.range, (call) => {
     ranges.push(call as unknown as RangeCall);
     answer(call as unknown as RangeCall);
@@ -135,8 +135,8 @@ describe('a caller', () => {
     clock.advance(99);
     expect(counted.ended).toEqual([]);
     clock.advance(1);
-    expect(await asked).toEqual(new RpcError(deadlineStatus));
-    expect(await range({ timeoutMs: 0 })).toEqual(new RpcError(deadlineStatus));
+    expect(await asked).toEqual(new RpcError(deadlineExceededStatus));
+    expect(await range({ timeoutMs: 0 })).toEqual(new RpcError(deadlineExceededStatus));
     expect(ranges).toHaveLength(1);
     answer = (call) => call.reply(reply);
     await range({ timeoutMs: 100 });
@@ -172,14 +172,14 @@ describe('a caller', () => {
   it('hears of a channel that has closed, with the calls under way', async () => {
     const asked = range();
     channel.close();
-    expect(await asked).toMatchObject({ status: closedStatus, unsent: false });
-    expect(await range()).toMatchObject({ status: closedStatus, unsent: true });
+    expect(await asked).toMatchObject({ status: channelClosedStatus, unsent: false });
+    expect(await range()).toMatchObject({ status: channelClosedStatus, unsent: true });
     channel = open();
     let drained = 0;
     const late = range();
     channel.drain(() => drained++);
     ranges.at(-1)?.reply(reply);
-    expect([await late, drained, await range()]).toMatchObject([{ count: 3 }, 1, { status: closedStatus }]);
+    expect([await late, drained, await range()]).toMatchObject([{ count: 3 }, 1, { status: channelClosedStatus }]);
   });
 });
 
@@ -318,7 +318,7 @@ describe('a stream', () => {
       await nextTurn();
       expect(seen.at(-1), where).toEqual(errors.compacted);
     }
-    const table = new HandlerTable();
+    const table = new GrpcHandlerTable();
     table.addStream(Lease.leaseKeepAlive, thrower);
     channel = open({ table });
     begin();

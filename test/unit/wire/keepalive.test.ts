@@ -1,6 +1,6 @@
 // When a connection is pinged and when it is given up, and which pings of a client are too many.
 import { describe, expect, it } from 'vitest';
-import { KeepalivePolicy, keepalivePeriodMs } from '../../../src/wire/keepalive.ts';
+import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
 
 const limits: WireLimits = { ...defaultWireLimits, keepaliveIntervalMs: 1_000, keepaliveTimeoutMs: 200, keepaliveMinMs: 50 };
@@ -47,8 +47,8 @@ describe('pings of a client', () => {
 it.each<[keyof WireLimits]>([['keepaliveIntervalMs'], ['keepaliveTimeoutMs'], ['bodyMs'], ['stalledMs'], ['headersMs'], ['handshakeMs']])(
   'connections are looked after four times in %s, if that is the shortest time',
   (name) => {
-    expect(keepalivePeriodMs({ ...defaultWireLimits, [name]: 2_000 })).toBe(500);
+    expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 2_000 })).toBe(500);
     // But not each millisecond.
-    expect(keepalivePeriodMs({ ...defaultWireLimits, [name]: 20 })).toBe(10);
+    expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 20 })).toBe(10);
   },
 );

@@ -1,10 +1,10 @@
 // What the reader of messages keeps in memory, and the largest that it takes.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { MessageReader } from '../../../src/wire/message-reader.ts';
+import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
 import { message } from '../../conformance/wire/raw.ts';
 
 it('a message may be as large as the limit, and one byte more is too large', () => {
-  const reader = new MessageReader();
+  const reader = new GrpcMessageReader();
   const body = Buffer.from('0123456789');
   reader.push(message(body));
   expect([reader.next(10), reader.tooLarge, Buffer.from(reader.body).toString()]).toEqual([true, false, '0123456789']);
@@ -13,7 +13,7 @@ it('a message may be as large as the limit, and one byte more is too large', () 
 });
 
 it('the flag of each message is told, and an empty one is a message', () => {
-  const reader = new MessageReader();
+  const reader = new GrpcMessageReader();
   const flagged = message(Buffer.from('a'));
   flagged[0] = 1;
   reader.push(Buffer.concat([flagged, message(new Uint8Array(0))]));
@@ -23,7 +23,7 @@ it('the flag of each message is told, and an empty one is a message', () => {
 });
 
 it('what is held counts a message with its prefix, and what lies behind it', () => {
-  const reader = new MessageReader();
+  const reader = new GrpcMessageReader();
   reader.push(new Uint8Array(0));
   expect([reader.next(100), reader.heldBytes]).toEqual([false, 0]);
   const bytes = Buffer.concat([message(Buffer.alloc(20)), message(Buffer.alloc(20))]);
@@ -49,7 +49,7 @@ describe('memory', () => {
   const sum = (): number => taken.reduce((a, b) => a + b, 0);
 
   it('is taken for what has come, not for the length that was announced', () => {
-    const reader = new MessageReader();
+    const reader = new GrpcMessageReader();
     const piece = Buffer.alloc(2_000);
     const head = Buffer.alloc(5);
     head.writeUInt32BE(1_000_000_000, 1);
@@ -66,7 +66,7 @@ describe('memory', () => {
   });
 
   it('is none for a message that came in one piece, and its own size for one in pieces', () => {
-    const reader = new MessageReader();
+    const reader = new GrpcMessageReader();
     reader.push(message(Buffer.alloc(50_000)));
     expect([reader.next(100_000), taken]).toEqual([true, []]);
     const bytes = message(Buffer.alloc(50_000, 'x'));
@@ -76,7 +76,7 @@ describe('memory', () => {
   });
 
   it('of crumbs that wait is shared by them', () => {
-    const reader = new MessageReader();
+    const reader = new GrpcMessageReader();
     const bytes = message(Buffer.from(Array.from({ length: 10_000 }, (_, i) => i & 255)));
     for (const byte of bytes) reader.push(Buffer.of(byte));
     expect(taken.length).toBeLessThanOrEqual(2);
@@ -85,7 +85,7 @@ describe('memory', () => {
   });
 
   it('of a large chunk is not held by the few bytes of a prefix at its end', () => {
-    const reader = new MessageReader();
+    const reader = new GrpcMessageReader();
     const large = Buffer.concat([message(Buffer.alloc(5_000)), Buffer.of(0, 0, 0)]);
     reader.push(large);
     expect([reader.next(10_000), reader.next(10_000), taken]).toEqual([true, false, [3]]);

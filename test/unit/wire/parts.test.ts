@@ -1,15 +1,15 @@
 // The small parts: message frames, deadlines, keepalive, texts.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import { hostPort } from '../../../src/wire/channel-options.ts';
+import { splitTcpAddress } from '../../../src/wire/channel-options.ts';
 import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
-import { decodeMessage, encodeMessage, formatTimeout, parseTimeout, statusOf } from '../../../src/wire/grpc-text.ts';
+import { decodeGrpcMessageHeader, encodeGrpcMessageHeader, formatGrpcTimeout, parseGrpcTimeout, parseGrpcStatus } from '../../../src/wire/grpc-text.ts';
 import { TokenBucket } from '../../../src/wire/h2/frames.ts';
-import { readBody, type HttpRequest } from '../../../src/wire/http.ts';
-import { KeepalivePolicy, keepalivePeriodMs } from '../../../src/wire/keepalive.ts';
+import { readRequestBody, type HttpRequest } from '../../../src/wire/http.ts';
+import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { MessageReader } from '../../../src/wire/message-reader.ts';
-import { BadBinaryMetadata, decodeBinary, metadataOf } from '../../../src/wire/metadata.ts';
+import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
+import { BinaryMetadataError, decodeBinaryMetadata, parseRequestMetadata } from '../../../src/wire/metadata.ts';
 import { message } from '../../conformance/wire/raw.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -21,7 +21,7 @@ describe('message reader', () => {
       const r = new SeededRandom(seed);
       const bodies = Array.from({ length: r.u32() % 8 }, () => Buffer.from(r.bytes(r.u32() % (r.float() < 0.2 ? 20_000 : 50))));
       const bytes = Buffer.concat(bodies.map(message));
-      const reader = new MessageReader();
+      const reader = new GrpcMessageReader();
       const seen: Buffer[] = [];
       const cut = r.float() < 0.5 ? 8 : 6_000;
       for (let at = 0; at < bytes.length;) {
@@ -40,14 +40,14 @@ describe('message reader', () => {
   });
 
   it('S-066: stops at a length above the limit before it keeps anything', () => {
-    const reader = new MessageReader();
+    const reader = new GrpcMessageReader();
     reader.push(Buffer.from([0, 255, 255, 255, 255]));
     expect(reader.next(1_000)).toBe(true);
     expect([reader.tooLarge, reader.length]).toEqual([true, 4_294_967_295]);
   });
 
   it('says what it holds', () => {
-    const reader = new MessageReader();
+    const reader = new GrpcMessageReader();
     reader.push(message(Buffer.alloc(100)).subarray(0, 3));
     expect(reader.next(1_000)).toBe(false);
     expect(reader.heldBytes).toBe(3);
@@ -130,8 +130,8 @@ describe('keepalive', () => {
   });
 
   it('looks often enough', () => {
-    expect(keepalivePeriodMs(defaultWireLimits)).toBe(1_000);
-    expect(keepalivePeriodMs({ ...defaultWireLimits, keepaliveTimeoutMs: 100, keepaliveIntervalMs: Infinity })).toBe(25);
+    expect(keepaliveCheckIntervalMs(defaultWireLimits)).toBe(1_000);
+    expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, keepaliveTimeoutMs: 100, keepaliveIntervalMs: Infinity })).toBe(25);
   });
 });
 
@@ -149,30 +149,30 @@ describe('token bucket', () => {
 
 describe('texts', () => {
   it('percent-encodes what is not printable ASCII', () => {
-    expect(encodeMessage('plain text ~!')).toBe('plain text ~!');
-    expect(encodeMessage('50% é\n')).toBe('50%25 %C3%A9%0A');
+    expect(encodeGrpcMessageHeader('plain text ~!')).toBe('plain text ~!');
+    expect(encodeGrpcMessageHeader('50% é\n')).toBe('50%25 %C3%A9%0A');
     for (let seed = 0; seed < 200; seed++) {
       const text = Buffer.from(new SeededRandom(seed).bytes(30)).toString('utf8');
-      expect(decodeMessage(encodeMessage(text))).toBe(text);
+      expect(decodeGrpcMessageHeader(encodeGrpcMessageHeader(text))).toBe(text);
     }
-    expect(decodeMessage('broken %zz %')).toBe('broken %zz %');
+    expect(decodeGrpcMessageHeader('broken %zz %')).toBe('broken %zz %');
   });
 
   it('reads and writes timeouts', () => {
-    expect(['1H', '2M', '3S', '4m', '5000u', '6000000n'].map(parseTimeout)).toEqual([3_600_000, 120_000, 3_000, 4, 5, 6]);
-    expect([parseTimeout('5'), parseTimeout('x1S'), parseTimeout('-1S')].map((v) => typeof v)).toEqual(['string', 'string', 'string']);
-    expect([0, 0.2, 1500, 99_999_999, 1e8, 1e15].map(formatTimeout)).toEqual(['0m', '1m', '1500m', '99999999m', '100000S', '99999999H']);
-    for (const ms of [1, 17.3, 12_345_678, 3e9, 4e12]) expect(parseTimeout(formatTimeout(ms))).toBeGreaterThanOrEqual(ms);
+    expect(['1H', '2M', '3S', '4m', '5000u', '6000000n'].map(parseGrpcTimeout)).toEqual([3_600_000, 120_000, 3_000, 4, 5, 6]);
+    expect([parseGrpcTimeout('5'), parseGrpcTimeout('x1S'), parseGrpcTimeout('-1S')].map((v) => typeof v)).toEqual(['string', 'string', 'string']);
+    expect([0, 0.2, 1500, 99_999_999, 1e8, 1e15].map(formatGrpcTimeout)).toEqual(['0m', '1m', '1500m', '99999999m', '100000S', '99999999H']);
+    for (const ms of [1, 17.3, 12_345_678, 3e9, 4e12]) expect(parseGrpcTimeout(formatGrpcTimeout(ms))).toBeGreaterThanOrEqual(ms);
   });
 
   it('reads statuses', () => {
-    expect(statusOf(undefined, 'x')).toBeUndefined();
-    expect(statusOf('5', 'a%20b')).toEqual({ code: 5, message: 'a b' });
-    expect(statusOf('99', undefined)).toEqual({ code: 2, message: '' });
+    expect(parseGrpcStatus(undefined, 'x')).toBeUndefined();
+    expect(parseGrpcStatus('5', 'a%20b')).toEqual({ code: 5, message: 'a b' });
+    expect(parseGrpcStatus('99', undefined)).toEqual({ code: 2, message: '' });
   });
 
   it('reads metadata', () => {
-    const metadata = metadataOf('host', [
+    const metadata = parseRequestMetadata('host', [
       { name: 'a', value: '1' },
       { name: 'a', value: '2' },
       { name: 'te', value: 'trailers' },
@@ -183,12 +183,12 @@ describe('texts', () => {
       ['a', ['1', '2']],
       ['x-bin', [Buffer.from([0, 1]), Buffer.from([255])]],
     ]);
-    expect(() => decodeBinary('x-bin', 'AAAAA')).toThrow(BadBinaryMetadata);
-    expect(() => decodeBinary('x-bin', 'AA=A')).toThrow('illegal base64 data at input byte 2');
+    expect(() => decodeBinaryMetadata('x-bin', 'AAAAA')).toThrow(BinaryMetadataError);
+    expect(() => decodeBinaryMetadata('x-bin', 'AA=A')).toThrow('illegal base64 data at input byte 2');
   });
 
   it('reads addresses', () => {
-    expect(['h:1', '[::1]:2', '[::1]', '::1', 'h'].map(hostPort)).toEqual([
+    expect(['h:1', '[::1]:2', '[::1]', '::1', 'h'].map(splitTcpAddress)).toEqual([
       { host: 'h', port: 1 },
       { host: '::1', port: 2 },
       { host: '::1', port: 2379 },
@@ -205,18 +205,18 @@ describe('readBody', () => {
     const results: [number | undefined, boolean][] = [];
     const note = (body: Uint8Array | undefined, aborted: boolean): void => void results.push([body?.length, aborted]);
     const a = request();
-    readBody(a, 10, note);
+    readRequestBody(a, 10, note);
     a.onData?.(Buffer.alloc(4));
     a.onData?.(Buffer.alloc(6));
     a.onEnd?.();
     a.onAbort?.();
     const b = request();
-    readBody(b, 10, note);
+    readRequestBody(b, 10, note);
     b.onData?.(Buffer.alloc(11));
     b.onData?.(Buffer.alloc(11));
     b.onEnd?.();
     const c = request();
-    readBody(c, 10, note);
+    readRequestBody(c, 10, note);
     c.onAbort?.();
     c.onEnd?.();
     expect(results).toEqual([

@@ -1,16 +1,16 @@
 /** Reads and checks all changes in a place, for `backup verify`. */
-import { type BackupError, placeErrorText } from '../backup-error.ts';
-import type { Entry } from '../catalogue.ts';
-import type { Place, Stored } from '../place.ts';
+import { type BackupError, describeStorageError } from '../backup-error.ts';
+import type { Manifest } from '../catalogue.ts';
+import type { BackupStorage, StorageFileInfo } from '../place.ts';
 import { RestoreGraph } from '../restore-planner.ts';
-import { lastPiece, linesIn, readStates } from './line.ts';
-import { isPruned, revisionOf } from './reach.ts';
-import type { LineState } from './line-state.ts';
-import { readWhole } from './past.ts';
-import { parsePiece } from './piece.ts';
-import { missingEnd, stallText } from './shortfall.ts';
+import { lastChangeSegment, groupSegmentsByChain, readChainStates } from './line.ts';
+import { areSegmentsPruned, backupRevision } from './reach.ts';
+import type { BackupChainState } from './line-state.ts';
+import { readWholeStorageFile } from './past.ts';
+import { parseSegmentFile } from './piece.ts';
+import { warnOfMissingChainEnd, describeRecorderStall } from './shortfall.ts';
 
-export interface LineCheck {
+export interface BackupChainCheck {
   readonly isSound: boolean;
   readonly text: string;
 }
@@ -19,12 +19,12 @@ export interface LineCheck {
  * Describes changes that do not follow any listed backup: the run was killed before its first
  * backup was complete, or the entry was lost.
  */
-export function loneChanges(files: readonly Stored[], entries: readonly Entry[]): string[] {
+export function describeOrphanedChains(files: readonly StorageFileInfo[], entries: readonly Manifest[]): string[] {
   const known = new Set(entries.map((e) => e.line));
-  return [...linesIn(files)].flatMap(([line, pieces]) => {
+  return [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => {
     const [first] = pieces;
     if (first === undefined || known.has(line)) return [];
-    const last = lastPiece(pieces)?.to;
+    const last = lastChangeSegment(pieces)?.to;
     const remedy = `if one lost its .json, add "line": "${line}" to the new one`;
     return [`changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`];
   });
@@ -36,9 +36,9 @@ export function loneChanges(files: readonly Stored[], entries: readonly Entry[])
  */
 function isSuperseded(
   line: string,
-  { clusterId, timeMs }: LineState,
-  states: ReadonlyMap<string, LineState>,
-  entries: readonly Entry[],
+  { clusterId, timeMs }: BackupChainState,
+  states: ReadonlyMap<string, BackupChainState>,
+  entries: readonly Manifest[],
 ): boolean {
   const older = new Set(entries.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
   return (
@@ -51,35 +51,35 @@ function isSuperseded(
  * Returns a line of text for each line that has a base. Treats files that disappear while it reads
  * as removed by `--keep`.
  */
-export async function* checkLines(place: Place, files: readonly Stored[], entries: readonly Entry[]): AsyncGenerator<LineCheck, void> {
+export async function* verifyBackupChains(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): AsyncGenerator<BackupChainCheck, void> {
   const graph = new RestoreGraph(entries, files);
-  const states = await readStates(place, files);
+  const states = await readChainStates(place, files);
   for (const chain of graph.chains) {
     const { bases, segments: pieces } = chain;
     const state = states.get(chain.id);
-    const stall = state && stallText(state);
+    const stall = state && describeRecorderStall(state);
     if (state !== undefined && stall !== undefined) yield { isSound: isSuperseded(chain.id, state, states, entries), text: stall };
-    const missing = await missingEnd(place, files, chain.id, state);
+    const missing = await warnOfMissingChainEnd(place, files, chain.id, state);
     // A copy of a place to which a run writes always lacks some, and can be restored nevertheless.
     if (missing !== undefined) yield { isSound: true, text: missing };
     const windows = graph.windows(chain);
-    const [[first], last] = [windows, lastPiece(pieces)?.to];
+    const [[first], last] = [windows, lastChangeSegment(pieces)?.to];
     if (first === undefined || last === undefined) continue;
     const faults: string[] = [];
     for (const { base, revision: reached } of windows) {
       const next = pieces.find(({ from }) => from > reached + 1);
-      if (next === undefined || isPruned(base, reached, bases)) continue;
-      const to = Math.min(next.from - 1, ...bases.map(revisionOf).filter((revision) => revision > reached));
+      if (next === undefined || areSegmentsPruned(base, reached, bases)) continue;
+      const to = Math.min(next.from - 1, ...bases.map(backupRevision).filter((revision) => revision > reached));
       faults.push(`changes from revision ${reached + 1} to ${to} are missing`);
     }
     for (const { name } of pieces)
       try {
-        parsePiece(await readWhole(place, name), name);
+        parseSegmentFile(await readWholeStorageFile(place, name), name);
       } catch (error) {
-        if ((await place.stat(name)) !== undefined) faults.push(placeErrorText(error as BackupError));
+        if ((await place.stat(name)) !== undefined) faults.push(describeStorageError(error as BackupError));
       }
-    const from = isPruned(first.base, first.revision, bases) ? (pieces[0]?.from ?? 0) : 0;
-    const text = `changes from revision ${Math.max(from, revisionOf(first.base) + 1)} to ${last}`;
+    const from = areSegmentsPruned(first.base, first.revision, bases) ? (pieces[0]?.from ?? 0) : 0;
+    const text = `changes from revision ${Math.max(from, backupRevision(first.base) + 1)} to ${last}`;
     yield { isSound: faults.length === 0, text: `${text}: ${faults.length === 0 ? 'sound' : faults.join('; ')}` };
   }
 }

@@ -1,18 +1,18 @@
 /** Finds out up to which revision a cluster is compacted. Neither a watch nor a member's status reports that. */
 import { KV } from '../../../api/gen/methods.ts';
 import { RpcError } from '../../../api/status.ts';
-import { utf8 } from '../../../base/bytes.ts';
+import { utf8Bytes } from '../../../base/bytes.ts';
 import type { Client } from '../../../client/client.ts';
-import { reasonOf } from '../../../client/errors.ts';
+import { etcdErrorName } from '../../../client/errors.ts';
 
 /** When the cluster was at `revision`, its history before `compacted` was gone. */
-export interface Compaction {
+export interface ObservedCompaction {
   readonly compacted: number;
   readonly revision: number;
 }
 
 /** The compaction revision that applies to a restore of this revision; 0 if the compaction was noticed later. */
-export const compactedAt = (compaction: Compaction | undefined, revision: number): number =>
+export const compactRevisionForRestore = (compaction: ObservedCompaction | undefined, revision: number): number =>
   compaction !== undefined && compaction.revision <= revision ? compaction.compacted : 0;
 
 /**
@@ -21,13 +21,13 @@ export const compactedAt = (compaction: Compaction | undefined, revision: number
  * @returns undefined if there is no later compaction
  * @throws RpcError
  */
-export async function findCompaction(client: Client, timeoutMs: number, known: number): Promise<Compaction | undefined> {
+export async function detectCompaction(client: Client, timeoutMs: number, known: number): Promise<ObservedCompaction | undefined> {
   /** The cluster's revision; undefined if the given one is compacted. */
   const read = async (revision: number): Promise<number | undefined> => {
     try {
-      return (await client.call(KV.range, { key: utf8('health'), countOnly: true, revision }, { timeoutMs })).header?.revision ?? 0;
+      return (await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true, revision }, { timeoutMs })).header?.revision ?? 0;
     } catch (error) {
-      if (error instanceof RpcError && reasonOf(error.status) === 'compacted') return undefined;
+      if (error instanceof RpcError && etcdErrorName(error.status) === 'compacted') return undefined;
       throw error;
     }
   };

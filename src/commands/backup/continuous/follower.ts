@@ -4,12 +4,12 @@
  */
 import { type EtcdError, WatchCanceledError } from '../../../client/errors.ts';
 import type { CallLayer } from '../../../client/layer.ts';
-import { RowsWatch } from './rows-watch.ts';
+import { AllKeysRowWatch } from './rows-watch.ts';
 import type { WatchedRow } from './stored-rows.ts';
-import type { Tail } from './tail.ts';
+import type { ChainTailChecksums } from './tail.ts';
 
 /** The line cannot be continued: a new base is needed. */
-export class LineEnded extends Error {
+export class BackupChainEnded extends Error {
   readonly code = 'line-ended';
   /** The cluster has no changes before this revision. 0 if that is not the reason. */
   readonly compacted: number;
@@ -21,48 +21,48 @@ export class LineEnded extends Error {
 }
 
 /** The cluster lacks changes that were followed before. */
-export class SetBack extends LineEnded {}
+export class HistoryDiverged extends BackupChainEnded {}
 
-export interface FollowerOptions {
+export interface ChangeStreamOptions {
   readonly connection: CallLayer;
   /** How long it may take to connect, ms. */
   readonly dialMs: number;
   /** The last known revisions. */
-  readonly tail: Tail;
+  readonly tail: ChainTailChecksums;
   /** Called with the last revision that has arrived, before `take` is called for it. */
   arrive?(last: number): void;
   /** Called with each new revision. */
   take(main: number, rows: readonly WatchedRow[]): void;
 }
 
-export class Follower {
-  readonly #options: FollowerOptions;
-  #watch: RowsWatch | undefined;
+export class ChangeStream {
+  readonly #options: ChangeStreamOptions;
+  #watch: AllKeysRowWatch | undefined;
   /** Up to this revision, the member may omit deletions, since they were compacted. */
   #compacted = 0;
   /** The newest revision that arrived over the current connection. */
   #seen = 0;
   #loss: EtcdError | undefined;
-  /** See `RowsWatchOptions.isDivided`. */
-  #isDivided = true;
-  /** The next watch is to be as `#isDivided` says, since the last one has delivered nothing. */
+  /** See `AllKeysRowWatchOptions.isDivided`. */
+  #isFragmented = true;
+  /** The next watch is to be as `#isFragmented` says, since the last one has delivered nothing. */
   #hasChosen = false;
   /** Undivided messages were tried, and none has brought changes since. */
   #hasTried = false;
 
-  constructor(options: FollowerOptions) {
+  constructor(options: ChangeStreamOptions) {
     this.#options = options;
   }
 
   /**
    * Watches until the connection is lost, or until `stop`. May be called again afterwards.
-   * @throws LineEnded if changes were compacted before they were read, or if this is another
+   * @throws BackupChainEnded if changes were compacted before they were read, or if this is another
    * cluster than before
    * @throws EtcdError, WatchCanceledError if no member accepts the watch
    */
   async follow(): Promise<void> {
     const { tail } = this.#options;
-    if (!this.#hasChosen) this.#isDivided = true;
+    if (!this.#hasChosen) this.#isFragmented = true;
     this.#hasChosen = false;
     for (let from = tail.first; ;) {
       try {
@@ -72,7 +72,7 @@ export class Follower {
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
         const compacted = error.compactRevision;
         if (compacted > tail.last)
-          throw new LineEnded(
+          throw new BackupChainEnded(
             `the cluster was compacted to revision ${compacted} before the changes from ${tail.last + 1} on were read`,
             compacted,
           );
@@ -90,10 +90,10 @@ export class Follower {
 
   /**
    * Ends `follow`, because the member delivers nothing. The next call asks another one first, and
-   * tries the other kind of messages: see `tryUndivided`.
+   * tries the other kind of messages: see `retryUnfragmented`.
    */
-  moveOn(): void {
-    this.#choose(!this.#isDivided);
+  switchMember(): void {
+    this.#choose(!this.#isFragmented);
     this.#watch?.fail();
   }
 
@@ -105,7 +105,7 @@ export class Follower {
    * @returns false if that did not help last time, so the watch goes on. Over a slow connection,
    * such a message takes longer than a fragment
    */
-  tryUndivided(): boolean {
+  retryUnfragmented(): boolean {
     if (this.#hasTried || this.#watch === undefined) return false;
     this.#choose(false);
     this.#watch.end();
@@ -113,7 +113,7 @@ export class Follower {
   }
 
   #choose(isDivided: boolean): void {
-    this.#isDivided = isDivided;
+    this.#isFragmented = isDivided;
     this.#hasChosen = true;
     this.#hasTried = true;
   }
@@ -144,7 +144,7 @@ export class Follower {
   async #followFrom(from: number): Promise<void> {
     this.#seen = 0;
     const { connection, dialMs } = this.#options;
-    const watch = new RowsWatch({ connection, dialMs, from, isDivided: this.#isDivided, take: (rows) => this.#takeRows(rows) });
+    const watch = new AllKeysRowWatch({ connection, dialMs, from, isDivided: this.#isFragmented, take: (rows) => this.#takeRows(rows) });
     this.#watch = watch;
     try {
       await watch.ended;
@@ -169,13 +169,13 @@ export class Follower {
   #takeRevision(main: number, rows: readonly WatchedRow[]): void {
     const { tail, take } = this.#options;
     if (main <= tail.last) {
-      if (main > this.#compacted && !tail.agrees(main, rows))
-        throw new SetBack(`revision ${main} is not what it was: the cluster was restored or made anew`);
+      if (main > this.#compacted && !tail.matchesRevision(main, rows))
+        throw new HistoryDiverged(`revision ${main} is not what it was: the cluster was restored or made anew`);
     } else if (main === tail.last + 1) {
-      if (!this.#isDivided) this.#hasTried = false;
+      if (!this.#isFragmented) this.#hasTried = false;
       tail.add(rows);
       take(main, rows);
-    } else throw new SetBack(`revision ${tail.last + 1} is missing before ${main}: the cluster was restored or made anew`);
+    } else throw new HistoryDiverged(`revision ${tail.last + 1} is missing before ${main}: the cluster was restored or made anew`);
     this.#seen = main;
   }
 

@@ -7,18 +7,18 @@ import { Code, RpcError } from '../../../api/status.ts';
 import type { Client } from '../../../client/client.ts';
 import type { Disk } from '../../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
-import type { Entry } from '../catalogue.ts';
-import type { Encryption, Seal } from '../encryption.ts';
-import type { Place } from '../place.ts';
-import { leaseOf, markSeconds } from '../proof.ts';
+import type { Manifest } from '../catalogue.ts';
+import type { BackupEncryption, BackupEncryptor } from '../encryption.ts';
+import type { BackupStorage } from '../place.ts';
+import { markerToLeaseId, markerLeaseTtlSeconds } from '../proof.ts';
 import { RestoreGraph } from '../restore-planner.ts';
-import { historyId } from '../trace.ts';
-import { readCatalogue } from '../catalogue.ts';
-import { linesIn, readStates } from './line.ts';
-import type { LineState } from './line-state.ts';
-import { readWhole } from './past.ts';
-import { parsePiece, type PieceName } from './piece.ts';
-import { Scratch } from './scratch.ts';
+import { backupHistoryId } from '../trace.ts';
+import { readBackupCatalog } from '../catalogue.ts';
+import { groupSegmentsByChain, readChainStates } from './line.ts';
+import type { BackupChainState } from './line-state.ts';
+import { readWholeStorageFile } from './past.ts';
+import { parseSegmentFile, type ParsedSegmentName } from './piece.ts';
+import { SegmentScratchFile } from './scratch.ts';
 
 /**
  * A member reads its revision and its raft index at slightly different moments, so the difference
@@ -26,15 +26,15 @@ import { Scratch } from './scratch.ts';
  */
 const skewMax = 100;
 
-export interface Joined {
+export interface ResumableChain {
   readonly line: string;
-  readonly state: LineState;
+  readonly state: BackupChainState;
   /** Its last base. Undefined if that was never completed, or if changes after it are missing. */
-  readonly base: Entry | undefined;
+  readonly base: Manifest | undefined;
   /** Names of all its known bases, sorted from oldest to newest. */
   readonly bases: readonly string[];
   /** The last piece; undefined if there is none yet. */
-  readonly last: PieceName | undefined;
+  readonly last: ParsedSegmentName | undefined;
 }
 
 /**
@@ -42,13 +42,13 @@ export interface Joined {
  * @param before  an earlier number. A member that is cut off from the others reports fewer, so all
  * members are asked before the cluster is taken for another one
  */
-export async function idleOf(client: Client, timeoutMs: number, before = 0): Promise<number> {
+export async function countNonRevisionEntries(client: Client, timeoutMs: number, before = 0): Promise<number> {
   const ask = async (): Promise<number> => {
     const { header, raftAppliedIndex, raftIndex } = await client.call(Maintenance.status, {}, { timeoutMs });
     return (raftAppliedIndex || raftIndex) - Math.max(1, header?.revision ?? 1);
   };
   const idle = await ask();
-  if (!hasFewerIdle(idle, before)) return idle;
+  if (!hasFewerNonRevisionEntries(idle, before)) return idle;
   // Calls that begin together go to different members.
   const all = await Promise.allSettled(client.endpoints.map(ask));
   return Math.max(idle, ...all.map((one) => (one.status === 'fulfilled' ? one.value : idle)));
@@ -58,14 +58,14 @@ export async function idleOf(client: Client, timeoutMs: number, before = 0): Pro
  * Whether the cluster has fewer raft entries without a revision than before. Then it was restored
  * or created again.
  */
-export const hasFewerIdle = (idle: number, before: number): boolean => idle + skewMax < before;
+export const hasFewerNonRevisionEntries = (idle: number, before: number): boolean => idle + skewMax < before;
 
 /**
  * The auth revision, which increases with each change of users and roles, and is negative while
  * authentication is enabled: enabling it does not increase the revision. Undefined if the etcd
  * version does not report it.
  */
-export async function accessOf(client: Client, timeoutMs: number): Promise<number | undefined> {
+export async function fetchAuthRevision(client: Client, timeoutMs: number): Promise<number | undefined> {
   try {
     const { enabled, authRevision } = await client.call(Auth.authStatus, {}, { timeoutMs });
     return enabled ? -authRevision : authRevision;
@@ -80,17 +80,17 @@ export async function accessOf(client: Client, timeoutMs: number): Promise<numbe
  * after a backup are read with the key of that backup.
  * @param note  key data of this run
  */
-export async function hasSameKey(
-  { state, base, last }: Joined,
-  { place, disk, key, note }: { place: Place; disk: Disk; key: Encryption | undefined; note: Seal['note'] | undefined },
+export async function usesSameEncryptionKey(
+  { state, base, last }: ResumableChain,
+  { place, disk, key, note }: { place: BackupStorage; disk: Disk; key: BackupEncryption | undefined; note: BackupEncryptor['note'] | undefined },
 ): Promise<boolean> {
-  const textOf = (of: Partial<Seal['note']> | undefined): string => JSON.stringify([of?.keyId, of?.recipients]);
+  const textOf = (of: Partial<BackupEncryptor['note']> | undefined): string => JSON.stringify([of?.keyId, of?.recipients]);
   if ([state, base].some((of) => textOf(of) !== textOf(note))) return false;
   if (key?.isOf === undefined) return true;
   if (last === undefined) return false;
-  const scratch = new Scratch(disk);
+  const scratch = new SegmentScratchFile(disk);
   try {
-    return await key.isOf(scratch.add(parsePiece(await readWhole(place, last.name), last.name).body, last.name));
+    return await key.isOf(scratch.add(parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).body, last.name));
   } catch (error) {
     // The piece is damaged, so a new base is needed anyway.
     if (error instanceof BackupError) return false;
@@ -100,8 +100,8 @@ export async function hasSameKey(
   }
 }
 
-export interface JoinOptions {
-  readonly place: Place;
+export interface ResumeChainOptions {
+  readonly place: BackupStorage;
   readonly client: Client;
   readonly timeoutMs: number;
   readonly clusterId: string;
@@ -116,43 +116,43 @@ export interface JoinOptions {
   readonly compacted: number;
 }
 
-interface Found {
+interface ChainSearchResult {
   /**
    * Undefined if no line can be continued. The content of the changes is compared later, when the
    * watch begins.
    */
-  readonly joined?: Joined;
+  readonly joined?: ResumableChain;
   /** The newest line, if it goes further than the cluster, which was therefore set back. */
   readonly lost?: string;
 }
 
-export async function lineToJoin({ place, client, timeoutMs, clusterId, revision, ended, compacted }: JoinOptions): Promise<Found> {
+export async function findResumableChain({ place, client, timeoutMs, clusterId, revision, ended, compacted }: ResumeChainOptions): Promise<ChainSearchResult> {
   const files = await place.list();
-  const lines = linesIn(files);
-  const states = [...(await readStates(place, files))]
+  const lines = groupSegmentsByChain(files);
+  const states = [...(await readChainStates(place, files))]
     .filter(([, s]) => s.clusterId === clusterId)
     .sort(([, a], [, b]) => b.timeMs - a.timeMs);
   const [newest] = states;
   if (newest === undefined) return {};
   const [{ entries }, idle] = await Promise.all([
-    readCatalogue(place, files),
-    idleOf(client, timeoutMs, Math.max(...states.map(([, state]) => state.idle))),
+    readBackupCatalog(place, files),
+    countNonRevisionEntries(client, timeoutMs, Math.max(...states.map(([, state]) => state.idle))),
   ]);
   const graph = new RestoreGraph(entries, files);
-  const goesFurther = (state: LineState): boolean => state.revision > revision || hasFewerIdle(idle, state.idle);
+  const goesFurther = (state: BackupChainState): boolean => state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
   /** Histories of newer lines whose changes the cluster has lost. */
   const lostHistories = new Set<string>();
   for (const [line, state] of states) {
     const ofLine = entries.filter((e) => e.line === line);
-    if (goesFurther(state)) for (const one of ofLine) lostHistories.add(historyId(one));
+    if (goesFurther(state)) for (const one of ofLine) lostHistories.add(backupHistoryId(one));
     if (ended.has(line) || goesFurther(state) || state.revision < compacted) continue;
     // If the run continued this line, the same revision would have two states in one history.
-    if (ofLine.some((e) => lostHistories.has(historyId(e)))) continue;
+    if (ofLine.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = ofLine.find((e) => e.corrupt !== true) ?? ofLine[0];
     // Nothing proves that the line belongs to this cluster: another one may have the same id, and
     // may not have completed its first backup yet.
     if (base === undefined && state.tail.length === 0) continue;
-    if (!(await hasMark(client, timeoutMs, entries, base))) continue;
+    if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {
       line,
       state,
@@ -170,14 +170,14 @@ export async function lineToJoin({ place, client, timeoutMs, clusterId, revision
  * created again, or restored from an older backup, does not have it (`proof.ts`). Checks later
  * backups too, since each one revokes the marks of earlier ones.
  */
-async function hasMark(client: Client, timeoutMs: number, entries: readonly Entry[], base: Entry | undefined): Promise<boolean> {
+async function hasMarkerLease(client: Client, timeoutMs: number, entries: readonly Manifest[], base: Manifest | undefined): Promise<boolean> {
   if (base === undefined) return true;
   const marked = entries.filter(
     (e) => e.clusterId === base.clusterId && e.revision >= base.revision && e.mark !== undefined && e.unmarked !== true,
   );
   for (const { mark = '' } of marked) {
-    const { grantedTTL } = await client.call(Lease.leaseTimeToLive, { ID: leaseOf(mark) }, { timeoutMs });
-    if (grantedTTL === markSeconds) return true;
+    const { grantedTTL } = await client.call(Lease.leaseTimeToLive, { ID: markerToLeaseId(mark) }, { timeoutMs });
+    if (grantedTTL === markerLeaseTtlSeconds) return true;
   }
   return marked.length === 0;
 }

@@ -9,11 +9,11 @@
  * The last base of each line and the changes after it always stay, since nothing else has the
  * line's newest state.
  */
-import type { Entry } from '../catalogue.ts';
-import type { KeepRule } from '../keep.ts';
-import type { Stored } from '../place.ts';
+import type { Manifest } from '../catalogue.ts';
+import type { RetentionRule } from '../keep.ts';
+import type { StorageFileInfo } from '../place.ts';
 import { RestoreGraph } from '../restore-planner.ts';
-import type { PieceName } from './piece.ts';
+import type { ParsedSegmentName } from './piece.ts';
 
 const hourMs = 3_600_000;
 /**
@@ -21,41 +21,41 @@ const hourMs = 3_600_000;
  * another interval.
  */
 const aheadMsMin = 2 * 24 * hourMs;
-const unitMs: Readonly<Record<KeepRule['unit'], number>> = { h: hourMs, d: 24 * hourMs, w: 7 * 24 * hourMs, y: 366 * 24 * hourMs };
+const unitMs: Readonly<Record<RetentionRule['unit'], number>> = { h: hourMs, d: 24 * hourMs, w: 7 * 24 * hourMs, y: 366 * 24 * hourMs };
 
-export interface LineNeeds {
+export interface ChainRetentionPlan {
   /** Names of the bases to keep. */
   readonly bases: ReadonlySet<string>;
   /**
    * Pieces that can be removed, sorted from oldest to newest. A base that stays contains their
    * changes.
    */
-  readonly gone: readonly PieceName[];
+  readonly gone: readonly ParsedSegmentName[];
 }
 
 /**
  * @param incomplete  lines with a base whose entry is missing or cannot be read: their changes
  * stay, since that base may need them
  */
-export function lineNeeds(
-  entries: readonly Entry[],
-  files: readonly Stored[],
-  rules: readonly KeepRule[],
+export function planChainRetention(
+  entries: readonly Manifest[],
+  files: readonly StorageFileInfo[],
+  rules: readonly RetentionRule[],
   incomplete: ReadonlySet<string> = new Set(),
-): LineNeeds {
+): ChainRetentionPlan {
   const bases = new Set<string>();
-  const gone: PieceName[] = [];
+  const gone: ParsedSegmentName[] = [];
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
   // Keep pieces without a base, since nobody can tell whether they are needed. Their first base may
   // still be in progress.
   const { chains } = new RestoreGraph(entries, files);
   for (const { id: line, segments: pieces, bases: ofLine } of chains) {
     const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === ofLine[0]?.clusterId);
-    const newestMs = newestOf(
+    const newestMs = newestPlausibleTime(
       ofCluster.flatMap((one) => [...one.bases, ...one.segments].map(({ timeMs }) => timeMs)),
       Math.max(reachMs, aheadMsMin),
     );
-    const start = startOf(ofLine, pieces, { fromMs: newestMs - reachMs, newestMs });
+    const start = findOldestNeededBase(ofLine, pieces, { fromMs: newestMs - reachMs, newestMs });
     if (start === undefined) continue;
     for (const base of ofLine.slice(ofLine.indexOf(start))) bases.add(base.name);
     if (!incomplete.has(line)) for (const piece of pieces) if (piece.to <= start.revision) gone.push(piece);
@@ -68,11 +68,11 @@ export function lineNeeds(
  * single base with a wrong time does no harm.
  * @param bases  sorted by revision
  */
-function startOf(
-  bases: readonly Entry[],
-  pieces: readonly PieceName[],
+function findOldestNeededBase(
+  bases: readonly Manifest[],
+  pieces: readonly ParsedSegmentName[],
   { fromMs, newestMs }: { readonly fromMs: number; readonly newestMs: number },
-): Entry | undefined {
+): Manifest | undefined {
   const steps = [
     ...pieces.map(({ to, timeMs }) => ({ revision: to, timeMs, base: undefined })),
     ...bases.map((base) => ({ revision: base.revision, timeMs: base.timeMs, base })),
@@ -90,7 +90,7 @@ function startOf(
 }
 
 /** The newest plausible time: the one before it is not much older. */
-function newestOf(times: readonly number[], aheadMs: number): number {
+function newestPlausibleTime(times: readonly number[], aheadMs: number): number {
   const days = new Map<number, number>();
   for (const timeMs of times) days.set(Math.floor(timeMs / unitMs.d), Math.max(timeMs, days.get(Math.floor(timeMs / unitMs.d)) ?? 0));
   const newestFirst = [...days.values()].sort((a, b) => b - a);

@@ -5,53 +5,53 @@
 import { KeyValue } from '../../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import type { KeyChange } from '../../../client/key-history.ts';
-import type { Written } from '../../../client/written.ts';
-import type { Invocation } from '../../cli/invocation.ts';
-import { stderr } from '../../process/output.ts';
+import type { RevisionTimeAndUser } from '../../../client/written.ts';
+import type { CommandInvocation } from '../../cli/invocation.ts';
+import { writeStderr } from '../../process/output.ts';
 import { BackupError } from '../backup-error.ts';
-import type { Entry } from '../catalogue.ts';
-import { keyRingOf } from '../key-flags.ts';
-import { LastWhole, openBackup } from '../difference/backup-file.ts';
-import type { KeyRing } from '../key-ring.ts';
-import { type Opened, withPlace } from '../open-place.ts';
-import { check } from '../restore.ts';
-import { findLostHistory } from '../restore-advice.ts';
+import type { Manifest } from '../catalogue.ts';
+import { loadDecryptionKeyRing } from '../key-flags.ts';
+import { FullBackupCache, openBackup } from '../difference/backup-file.ts';
+import type { DecryptionKeyRing } from '../key-ring.ts';
+import { type BackupContext, withStorage } from '../open-place.ts';
+import { verifyBeforeRestore } from '../restore.ts';
+import { findDivergedBackup } from '../restore-advice.ts';
 import { planRestore, RestoreGraph } from '../restore-planner.ts';
-import { historyId } from '../trace.ts';
-import { linesIn, readStates } from './line.ts';
-import { behindGap, isPruned, revisionOf } from './reach.ts';
-import { snapshotIn } from './snapshot-of.ts';
-import { ChangesBroken, readChanges } from './moment.ts';
-import type { Moment } from './past.ts';
+import { backupHistoryId } from '../trace.ts';
+import { groupSegmentsByChain, readChainStates } from './line.ts';
+import { findSegmentAfterGap, areSegmentsPruned, backupRevision } from './reach.ts';
+import { openSnapshotAsStore } from './snapshot-of.ts';
+import { BrokenChainError, readChangesWithRelisting } from './moment.ts';
+import type { ReplayTarget } from './past.ts';
 import type { ChangedRow } from './records.ts';
-import { Scratch } from './scratch.ts';
-import { missingEnd } from './shortfall.ts';
+import { SegmentScratchFile } from './scratch.ts';
+import { warnOfMissingChainEnd } from './shortfall.ts';
 
-export interface KeyPast {
+export interface BackupKeyHistory {
   /** Sorted from oldest to newest. */
   readonly changes: readonly KeyChange[];
   /**
    * Times of the changes that a continuous backup recorded. For those that are only in whole
    * backups, no time is known.
    */
-  readonly known: ReadonlyMap<number, Written>;
+  readonly known: ReadonlyMap<number, RevisionTimeAndUser>;
 }
 
 /** @throws CommandError */
-export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
-  return withPlace(inv, 'from', async (all) => {
+export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Array): Promise<BackupKeyHistory> {
+  return withStorage(inv, 'from', async (all) => {
     const { backups, place, quiet } = all;
     const files = await place.list();
-    const catalogue = await backups.readCatalogue(place, files);
-    const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clocksDifferMs);
+    const catalogue = await backups.readBackupCatalog(place, files);
+    const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
     const name = inv.flags.string('backup');
     const newest =
       name === ''
         ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, place.name)[0].base
-        : await backups.namedEntry(place, name);
-    const keys = await keyRingOf(inv, backups);
-    const reader = new KeyReader(all, keys, key);
-    const isOwn = (e: Entry): boolean => historyId(e) === historyId(newest);
+        : await backups.readManifestByName(place, name);
+    const keys = await loadDecryptionKeyRing(inv, backups);
+    const reader = new KeyHistoryReader(all, keys, key);
+    const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
     // The first base of a line may have a history of its own: see `restore-planner.ts`.
     const lines = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
     const same = catalogue.entries.filter((e) => isOwn(e) || lines.has(e.line ?? ''));
@@ -72,27 +72,27 @@ export function keyPast(inv: Invocation, key: Uint8Array): Promise<KeyPast> {
     reader.close();
     if (!hasRead) throw first;
     reader.changes.sort((a, b) => a.kv.modRevision - b.kv.modRevision);
-    const states = await readStates(place, files);
+    const states = await readChainStates(place, files);
     for (const line of new Set(used.flatMap((e) => e.line ?? []))) {
       const state = states.get(line);
       const isUnread = state === undefined || state.revision > reader.reached;
-      const missing = isUnread ? await missingEnd(place, files, line, state) : undefined;
+      const missing = isUnread ? await warnOfMissingChainEnd(place, files, line, state) : undefined;
       if (missing !== undefined) reader.faults.push(missing);
     }
     quiet();
-    for (const fault of reader.faults) stderr(`${fault}\n`);
-    const before = findLostHistory(
+    for (const fault of reader.faults) writeStderr(`${fault}\n`);
+    const before = findDivergedBackup(
       newest,
       catalogue.entries.filter((e) => e.clusterId === newest.clusterId).map((e) => graph.pathFrom(e)),
     );
     if (before !== undefined) {
       const { name: last, time } = before.entry;
-      stderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
+      writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
     }
-    if (hasGap(reader.changes)) stderr('some changes between these are missing: no backup of this history has them\n');
+    if (hasGap(reader.changes)) writeStderr('some changes between these are missing: no backup of this history has them\n');
     const last = reader.changes.at(-1);
     if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
-      stderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
+      writeStderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
     return reader;
   });
 }
@@ -106,26 +106,26 @@ function hasGap(changes: readonly KeyChange[]): boolean {
   });
 }
 
-class KeyReader implements KeyPast {
+class KeyHistoryReader implements BackupKeyHistory {
   readonly changes: KeyChange[] = [];
-  readonly known = new Map<number, Written>();
+  readonly known = new Map<number, RevisionTimeAndUser>();
   /** Why some changes could not be read. */
   readonly faults: string[] = [];
   /** The highest revision of a backup that has no row of the key; 0 if there is none. */
   absentAt = 0;
-  readonly #all: Opened;
-  readonly #keys: KeyRing;
+  readonly #all: BackupContext;
+  readonly #keys: DecryptionKeyRing;
   readonly #key: Uint8Array;
   /** Without it, each backup of a day would fetch and read the same whole one again. */
-  readonly #last = new LastWhole();
+  readonly #last = new FullBackupCache();
   /** All changes up to this revision were read, except the `#gaps`. */
   #reached = 0;
   /** Revisions whose changes are missing or damaged. The next backup may still have them. */
   #gaps: { readonly from: number; readonly to: number }[] = [];
   /** For each line, the revision after which it had no further changes. */
-  readonly #lineEnds = new Map<string, number>();
+  readonly #chainEnds = new Map<string, number>();
 
-  constructor(all: Opened, keys: KeyRing, key: Uint8Array) {
+  constructor(all: BackupContext, keys: DecryptionKeyRing, key: Uint8Array) {
     this.#all = all;
     this.#keys = keys;
     this.#key = key;
@@ -135,15 +135,15 @@ class KeyReader implements KeyPast {
    * Adds the changes that a backup, and the pieces after it, have beyond earlier backups.
    * @param all  the backups that are read, sorted by revision
    */
-  async read(backup: Entry, all: readonly Entry[]): Promise<void> {
-    const revision = revisionOf(backup);
+  async read(backup: Manifest, all: readonly Manifest[]): Promise<void> {
+    const revision = backupRevision(backup);
     if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup, all);
     // The changes of its line may lead further, even if the backup itself has nothing new.
     const { line } = backup;
-    if (line === undefined || this.#lineEnds.get(line) === this.#reached) return;
+    if (line === undefined || this.#chainEnds.get(line) === this.#reached) return;
     let after: number | undefined = this.#reached;
     while (after !== undefined) after = await this.#readChanges({ ...backup, revision: after }, all);
-    this.#lineEnds.set(line, this.#reached);
+    this.#chainEnds.set(line, this.#reached);
   }
 
   /**
@@ -151,16 +151,16 @@ class KeyReader implements KeyPast {
    * @param from  the backup, with that revision
    * @returns the revision after which further changes follow, if some between are missing or damaged
    */
-  async #readChanges(from: Entry, all: readonly Entry[]): Promise<number | undefined> {
+  async #readChanges(from: Manifest, all: readonly Manifest[]): Promise<number | undefined> {
     const { place, tool } = this.#all;
-    const scratch = new Scratch(tool.disk);
+    const scratch = new SegmentScratchFile(tool.disk);
     try {
       const listed = await place.list();
-      const read = (moment: Moment): ReturnType<typeof readChanges> =>
-        readChanges(from, { place, files: listed, keys: this.#keys, scratch, moment });
+      const read = (moment: ReplayTarget): ReturnType<typeof readChangesWithRelisting> =>
+        readChangesWithRelisting(from, { place, files: listed, keys: this.#keys, scratch, moment });
       let fault: string | undefined;
       const { changes, files } = await read({}).catch((error: unknown) => {
-        if (!(error instanceof ChangesBroken)) throw error;
+        if (!(error instanceof BrokenChainError)) throw error;
         fault = error.what;
         return read({ revision: error.reached });
       });
@@ -170,9 +170,9 @@ class KeyReader implements KeyPast {
             this.known.set(change.main, { time: new Date(change.timeMs), user: '' });
       this.#reached = changes.revision;
       const bases = all.filter((e) => e.line === from.line);
-      const next = behindGap(linesIn(files).get(from.line ?? '') ?? [], this.#reached, bases);
+      const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
       if (next !== undefined) {
-        if (!isPruned(from, this.#reached, bases))
+        if (!areSegmentsPruned(from, this.#reached, bases))
           fault ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${place.name}, or damaged`;
         this.#gaps.push({ from: this.#reached + 1, to: next.from - 1 });
       }
@@ -183,28 +183,28 @@ class KeyReader implements KeyPast {
     }
   }
 
-  async #readRows(backup: Entry, all: readonly Entry[]): Promise<void> {
+  async #readRows(backup: Manifest, all: readonly Manifest[]): Promise<void> {
     const { place } = this.#all;
     this.#keys.check(backup);
     const file = await openBackup(place, backup, this.#keys, this.#last);
     try {
-      await check(this.#all, file, backup, undefined, this.#last);
+      await verifyBeforeRestore(this.#all, file, backup, undefined, this.#last);
       const { difference } = file;
       // The rows of the whole backup were read already, unless that was removed or is damaged.
       // But only all rows show that the key is gone, so read them if no later backup may be read.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
       const hasOlder = difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
-      const rows = snapshotIn(hasOlder ? difference.snapshot : file).rows();
+      const rows = openSnapshotAsStore(hasOlder ? difference.snapshot : file).rows();
       let hasKey = false;
       for (let row = rows.next(); row !== undefined; row = rows.next()) {
         if (!equalBytes(KeyValue.decode(row.value).key, this.#key)) continue;
         hasKey = true;
         if (this.#lacks(row.main)) this.#add(row.main, row);
       }
-      if (!hasKey && !hasOlder) this.absentAt = revisionOf(backup);
-      this.#reached = Math.max(this.#reached, revisionOf(backup));
+      if (!hasKey && !hasOlder) this.absentAt = backupRevision(backup);
+      this.#reached = Math.max(this.#reached, backupRevision(backup));
       // Later backups have no more of these changes, since compactions only go on.
-      this.#gaps = this.#gaps.filter(({ to }) => to > revisionOf(backup));
+      this.#gaps = this.#gaps.filter(({ to }) => to > backupRevision(backup));
     } finally {
       file.close();
     }

@@ -7,12 +7,12 @@
  */
 import { hostname } from 'node:os';
 import { BackupError } from '../backup-error.ts';
-import type { Compaction } from './compactions.ts';
-import type { Tail } from './tail.ts';
+import type { ObservedCompaction } from './compactions.ts';
+import type { ChainTailChecksums } from './tail.ts';
 
 const formatVersion = 1;
 
-export interface LineState {
+export interface BackupChainState {
   readonly format: typeof formatVersion;
   /** Hexadecimal. */
   readonly clusterId: string;
@@ -28,10 +28,10 @@ export interface LineState {
    * again in a restored cluster.
    */
   readonly idle: number;
-  /** `accessOf` at the last base. Absent if the cluster does not report it (etcd 3.4). */
+  /** `fetchAuthRevision` at the last base. Absent if the cluster does not report it (etcd 3.4). */
   readonly access?: number | undefined;
   /** The last known compaction. If no change has followed it, no piece has its record yet. */
-  readonly compaction?: Compaction | undefined;
+  readonly compaction?: ObservedCompaction | undefined;
   readonly keyId?: string;
   readonly recipients?: readonly string[];
   /**
@@ -45,20 +45,20 @@ export interface LineState {
   readonly fault?: string | undefined;
 }
 
-export function stateOf(
-  tail: Tail,
+export function buildChainState(
+  tail: ChainTailChecksums,
   sealed: boolean,
-  rest: Pick<LineState, 'clusterId' | 'idle' | 'timeMs' | 'access' | 'compaction'>,
-): LineState {
+  rest: Pick<BackupChainState, 'clusterId' | 'idle' | 'timeMs' | 'access' | 'compaction'>,
+): BackupChainState {
   return { format: formatVersion, host: hostname(), revision: tail.last, tail: tail.sums(sealed), ...rest };
 }
 
-export const lineFileShape = /^etcd-([0-9a-f]{8})\.line$/;
-export const lineFile = (line: string): string => `etcd-${line}.line`;
+export const chainStateFilePattern = /^etcd-([0-9a-f]{8})\.line$/;
+export const chainStateFileName = (line: string): string => `etcd-${line}.line`;
 
 /** @throws BackupError */
-export function parseState(text: Uint8Array, name: string): LineState {
-  let state: Partial<LineState>;
+export function parseChainState(text: Uint8Array, name: string): BackupChainState {
+  let state: Partial<BackupChainState>;
   try {
     state = Object(JSON.parse(Buffer.from(text).toString('utf8'))) as typeof state;
   } catch {
@@ -74,5 +74,5 @@ export function parseState(text: Uint8Array, name: string): LineState {
     (state.compaction === undefined || [state.compaction?.compacted, state.compaction?.revision].every(Number.isSafeInteger)) &&
     (state.bases === undefined || Array.isArray(state.bases));
   if (!isSound) throw new BackupError(`${name} does not tell how far a continuous backup is`);
-  return state as LineState;
+  return state as BackupChainState;
 }

@@ -1,21 +1,21 @@
 /** Finds the pieces that belong together, and those that lead from a base to a given moment. */
-import { placeErrorText } from '../backup-error.ts';
-import { type Entry, partOf } from '../catalogue.ts';
-import type { Place, Stored } from '../place.ts';
-import { lineFile, lineFileShape, type LineState, parseState } from './line-state.ts';
-import { parsePiece, parsePieceName, type PieceName } from './piece.ts';
-import { readWhole } from './past.ts';
+import { describeStorageError } from '../backup-error.ts';
+import { type Manifest, parseBackupFileName } from '../catalogue.ts';
+import type { BackupStorage, StorageFileInfo } from '../place.ts';
+import { chainStateFileName, chainStateFilePattern, type BackupChainState, parseChainState } from './line-state.ts';
+import { parseSegmentFile, parseSegmentName, type ParsedSegmentName } from './piece.ts';
+import { readWholeStorageFile } from './past.ts';
 
 /** A listing may have a million names, so each is parsed once. */
-const parsedListings = new WeakMap<readonly Stored[], ReadonlyMap<string, readonly PieceName[]>>();
+const parsedListings = new WeakMap<readonly StorageFileInfo[], ReadonlyMap<string, readonly ParsedSegmentName[]>>();
 
 /** All pieces in a place, grouped by line and sorted by revision. */
-export function linesIn(files: readonly Stored[]): ReadonlyMap<string, readonly PieceName[]> {
+export function groupSegmentsByChain(files: readonly StorageFileInfo[]): ReadonlyMap<string, readonly ParsedSegmentName[]> {
   const known = parsedListings.get(files);
   if (known !== undefined) return known;
-  const lines = new Map<string, PieceName[]>();
+  const lines = new Map<string, ParsedSegmentName[]>();
   for (const { name } of files) {
-    const piece = parsePieceName(name);
+    const piece = parseSegmentName(name);
     if (piece === undefined) continue;
     const line = lines.get(piece.line);
     if (line === undefined) lines.set(piece.line, [piece]);
@@ -29,21 +29,21 @@ export function linesIn(files: readonly Stored[]): ReadonlyMap<string, readonly 
 /**
  * Returns the pieces that continue from a revision without a gap. Chooses as few as possible, since
  * the pieces of two machines may overlap.
- * @param pieces  pieces of one line, sorted as in `linesIn`
+ * @param pieces  pieces of one line, sorted as in `groupSegmentsByChain`
  * @param sinceMs  a piece with an earlier time was written while a clock was wrong. It is chosen
  * only if no other has its changes
  * @param inexact  names of pieces for which the same is true, since their times are inexact
  */
-export function piecesBehind(
-  pieces: readonly PieceName[],
+export function contiguousSegmentsAfter(
+  pieces: readonly ParsedSegmentName[],
   revision: number,
   sinceMs = -Infinity,
   inexact: ReadonlySet<string> = new Set(),
-): PieceName[] {
-  const found: PieceName[] = [];
+): ParsedSegmentName[] {
+  const found: ParsedSegmentName[] = [];
   let last = revision;
   /** The furthest piece that continues from `last`, and the furthest one with a possible time. */
-  let [any, timed]: (PieceName | undefined)[] = [];
+  let [any, timed]: (ParsedSegmentName | undefined)[] = [];
   const goOn = (): boolean => {
     const next = timed ?? any;
     if (next === undefined) return false;
@@ -64,38 +64,38 @@ export function piecesBehind(
 }
 
 /** If the clocks of two machines differ, a restore should rather lack changes than have too many. */
-const isFurther = (a: PieceName, b: PieceName | undefined): boolean =>
+const isFurther = (a: ParsedSegmentName, b: ParsedSegmentName | undefined): boolean =>
   b === undefined || a.to > b.to || (a.to === b.to && a.timeMs > b.timeMs);
 
-/** The state of each line by id; see `readState`. */
-export async function readStates(place: Place, files: readonly Stored[]): Promise<Map<string, LineState>> {
-  const states = new Map<string, LineState>();
-  for (const line of new Set([...files.flatMap(({ name }) => lineFileShape.exec(name)?.[1] ?? []), ...linesIn(files).keys()])) {
-    const state = await readState(place, files, line);
+/** The state of each line by id; see `readChainState`. */
+export async function readChainStates(place: BackupStorage, files: readonly StorageFileInfo[]): Promise<Map<string, BackupChainState>> {
+  const states = new Map<string, BackupChainState>();
+  for (const line of new Set([...files.flatMap(({ name }) => chainStateFilePattern.exec(name)?.[1] ?? []), ...groupSegmentsByChain(files).keys()])) {
+    const state = await readChainState(place, files, line);
     if (state !== undefined) states.set(line, state);
   }
   return states;
 }
 
 /** The state from the line's file or its last piece, whichever has the higher revision. Files that cannot be read are ignored. */
-export async function readState(place: Place, files: readonly Stored[], line: string): Promise<LineState | undefined> {
-  const state = await orLeftOut(async () => {
-    const text = await place.read(lineFile(line));
-    return text === undefined ? undefined : parseState(text, lineFile(line));
+export async function readChainState(place: BackupStorage, files: readonly StorageFileInfo[], line: string): Promise<BackupChainState | undefined> {
+  const state = await ignoreUnreadable(async () => {
+    const text = await place.read(chainStateFileName(line));
+    return text === undefined ? undefined : parseChainState(text, chainStateFileName(line));
   });
-  const last = lastPiece(linesIn(files).get(line) ?? []);
+  const last = lastChangeSegment(groupSegmentsByChain(files).get(line) ?? []);
   if (last === undefined || (state !== undefined && state.revision >= last.to)) return state;
-  const note = await orLeftOut(async () => parsePiece(await readWhole(place, last.name), last.name).note);
+  const note = await ignoreUnreadable(async () => parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).note);
   return note && state?.bases ? { ...note, bases: state.bases, ...(state.sums && { sums: state.sums }) } : (note ?? state);
 }
 
 /** Returns undefined if a file cannot be read or parsed, so that all other lines stay usable. */
-async function orLeftOut<T>(read: () => Promise<T>): Promise<T | undefined> {
+async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefined> {
   try {
     return await read();
   } catch (error) {
     // This call rethrows programming errors.
-    placeErrorText(error);
+    describeStorageError(error);
     return undefined;
   }
 }
@@ -104,14 +104,14 @@ async function orLeftOut<T>(read: () => Promise<T>): Promise<T | undefined> {
  * Lines with a base that has no readable entry. `relist` may list that base again, and then it
  * needs the changes after it.
  */
-export async function incompleteLines(place: Place, files: readonly Stored[], entries: readonly Entry[]): Promise<Set<string>> {
+export async function findChainsMissingManifest(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): Promise<Set<string>> {
   const listed = new Set(entries.map(({ name }) => name));
-  const alone = new Set(files.map(({ name }) => name).filter((name) => partOf(name)?.kind === 'db' && !listed.has(name)));
+  const alone = new Set(files.map(({ name }) => name).filter((name) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name)));
   if (alone.size === 0) return new Set();
-  const states = [...(await readStates(place, files))];
+  const states = [...(await readChainStates(place, files))];
   return new Set(states.filter(([, { bases = [] }]) => bases.some((name) => alone.has(name))).map(([line]) => line));
 }
 
 /** The piece with the highest revision. */
-export const lastPiece = (pieces: readonly PieceName[]): PieceName | undefined =>
+export const lastChangeSegment = (pieces: readonly ParsedSegmentName[]): ParsedSegmentName | undefined =>
   pieces.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), pieces[0]);

@@ -1,24 +1,24 @@
 /** Reads the changes from a base to a given moment, around corrupt segments where another run has the same changes. */
 import { BackupError } from '../backup-error.ts';
-import { type Entry, readCatalogue } from '../catalogue.ts';
-import type { KeyRing } from '../key-ring.ts';
-import type { Place, Stored } from '../place.ts';
-import { hasHistory } from '../restore-planner.ts';
-import { linesIn } from './line.ts';
-import { Changes, type LateChanges, type Moment, PieceDamaged, PieceGone } from './past.ts';
-import type { PieceName } from './piece.ts';
-import { isPruned, nextAfter, revisionOf, wayFrom } from './reach.ts';
-import type { Scratch } from './scratch.ts';
+import { type Manifest, readBackupCatalog } from '../catalogue.ts';
+import type { DecryptionKeyRing } from '../key-ring.ts';
+import type { BackupStorage, StorageFileInfo } from '../place.ts';
+import { backupContainsRevision } from '../restore-planner.ts';
+import { groupSegmentsByChain } from './line.ts';
+import { BackupChangeLog, type LateRecordedChanges, type ReplayTarget, SegmentCorruptError, SegmentRemovedError } from './past.ts';
+import type { ParsedSegmentName } from './piece.ts';
+import { areSegmentsPruned, indexOfSegmentAfterTime, backupRevision, segmentsAfter } from './reach.ts';
+import type { SegmentScratchFile } from './scratch.ts';
 
 /**
  * Selects the pieces needed for a moment. Later ones may be numerous or damaged, so they are not
  * read.
  * @param way  consecutive pieces after the backup
  */
-function neededFor(way: readonly PieceName[], entry: Entry, { revision, atMs }: Moment): readonly PieceName[] {
+function selectNeededSegments(way: readonly ParsedSegmentName[], entry: Manifest, { revision, atMs }: ReplayTarget): readonly ParsedSegmentName[] {
   if (revision !== undefined) return revision > entry.revision ? way.filter((piece) => piece.from <= revision) : [];
   if (atMs === undefined) return way;
-  const next = nextAfter(way, entry, atMs);
+  const next = indexOfSegmentAfterTime(way, entry, atMs);
   // The name of a piece contains the time of its last change. Read one more piece, since the clock
   // may have been set back after the next change.
   return next < 0 ? way : way.slice(0, next + 2);
@@ -30,24 +30,24 @@ function neededFor(way: readonly PieceName[], entry: Entry, { revision, atMs }: 
  * @param reached  the last revision that can be reached
  * @param others  other bases of the line
  */
-function outOfReach(
-  entry: Entry,
-  pieces: readonly PieceName[],
+function findUnreachableSegment(
+  entry: Manifest,
+  pieces: readonly ParsedSegmentName[],
   reached: number,
-  others: readonly Entry[],
-  { atMs }: Moment,
-): PieceName | undefined {
+  others: readonly Manifest[],
+  { atMs }: ReplayTarget,
+): ParsedSegmentName | undefined {
   const beyond = pieces.find((piece) => piece.to > reached);
-  const later = others.map(revisionOf).filter((revision) => revision > reached);
+  const later = others.map(backupRevision).filter((revision) => revision > reached);
   if (beyond === undefined || (atMs === undefined && later.length > 0)) return undefined;
   // Pieces that `--keep` removed are no gap: a later base contains their changes, and the next
   // piece continues from it.
   const continues = beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
-  return continues && isPruned(entry, reached, others) ? undefined : beyond;
+  return continues && areSegmentsPruned(entry, reached, others) ? undefined : beyond;
 }
 
 /** In how many pieces after the moment the TTLs of its leases are looked for. */
-const furtherMax = 3;
+const lookaheadSegmentsMax = 3;
 
 /**
  * How often the changes are read again, since another run knows their times better. Each attempt
@@ -56,7 +56,7 @@ const furtherMax = 3;
 const exactAttempts = 3;
 
 /** The names of the pieces that one run wrote after it had not followed the cluster for a while. */
-function latePieces(pieces: readonly PieceName[], all: readonly LateChanges[]): Set<string> {
+function findLateSegments(pieces: readonly ParsedSegmentName[], all: readonly LateRecordedChanges[]): Set<string> {
   const names = new Set<string>();
   for (const { piece, until } of all) {
     let next = pieces.find(({ name }) => name === piece);
@@ -70,12 +70,12 @@ function latePieces(pieces: readonly PieceName[], all: readonly LateChanges[]): 
 }
 
 /** Changes that lead to the wanted moment are damaged or missing. */
-export class ChangesBroken extends BackupError {
+export class BrokenChainError extends BackupError {
   readonly what: string;
   /** The last revision before them, which can be restored. */
   readonly reached: number;
 
-  constructor(what: string, entry: Entry, reached: number) {
+  constructor(what: string, entry: Manifest, reached: number) {
     super(what, `the last moment before is --backup=${entry.name} --revision=${reached}`);
     this.what = what;
     this.reached = reached;
@@ -83,29 +83,29 @@ export class ChangesBroken extends BackupError {
 }
 
 /** The changes are not in the list of files that was read. A running backup may have merged them. */
-export class ChangesMissing extends ChangesBroken {}
+export class SegmentsNotListedError extends BrokenChainError {}
 
-export interface ChangesOptions {
-  readonly place: Place;
-  readonly files: readonly Stored[];
-  readonly keys: KeyRing;
-  readonly scratch: Scratch;
-  readonly moment: Moment;
+export interface ReadChangesOptions {
+  readonly place: BackupStorage;
+  readonly files: readonly StorageFileInfo[];
+  readonly keys: DecryptionKeyRing;
+  readonly scratch: SegmentScratchFile;
+  readonly moment: ReplayTarget;
 }
 
 /** A running backup may merge pieces and remove the small ones while they are read. Then they are listed again. */
 const listingsMax = 5;
 
-/** Like `changesFrom`. Also returns the files that were there at last. */
-export async function readChanges(
-  entry: Entry,
-  options: ChangesOptions,
-): Promise<{ readonly changes: Changes; readonly files: readonly Stored[] }> {
+/** Like `readChangesToTarget`. Also returns the files that were there at last. */
+export async function readChangesWithRelisting(
+  entry: Manifest,
+  options: ReadChangesOptions,
+): Promise<{ readonly changes: BackupChangeLog; readonly files: readonly StorageFileInfo[] }> {
   for (let { files } = options, attempt = 1; ; attempt++, files = await options.place.list())
     try {
-      return { changes: await changesFrom(entry, { ...options, files }), files };
+      return { changes: await readChangesToTarget(entry, { ...options, files }), files };
     } catch (error) {
-      if (!(error instanceof PieceGone || error instanceof ChangesMissing) || attempt === listingsMax) throw error;
+      if (!(error instanceof SegmentRemovedError || error instanceof SegmentsNotListedError) || attempt === listingsMax) throw error;
     }
 }
 
@@ -113,19 +113,19 @@ export async function readChanges(
  * Returns the changes to apply to a backup, or how much of the backup to leave out. @throws
  * BackupError if the wanted moment cannot be restored from it
  */
-export async function changesFrom(entry: Entry, { files, moment, ...rest }: ChangesOptions): Promise<Changes> {
+export async function readChangesToTarget(entry: Manifest, { files, moment, ...rest }: ReadChangesOptions): Promise<BackupChangeLog> {
   const { revision } = moment;
-  const base = revisionOf(entry);
-  if (revision !== undefined && revision < base && !hasHistory(entry, revision))
+  const base = backupRevision(entry);
+  if (revision !== undefined && revision < base && !backupContainsRevision(entry, revision))
     throw new BackupError(
       `${entry.name} does not have revision ${revision} any more: it was compacted`,
       '--revision without --backup looks for another one that has it',
     );
-  const pieces = entry.line === undefined ? [] : (linesIn(files).get(entry.line) ?? []);
-  const damaged = new Map<string, PieceDamaged>();
+  const pieces = entry.line === undefined ? [] : (groupSegmentsByChain(files).get(entry.line) ?? []);
+  const damaged = new Map<string, SegmentCorruptError>();
   let inexact: ReadonlySet<string> = new Set();
-  const wayNow = (): PieceName[] =>
-    wayFrom(
+  const wayNow = (): ParsedSegmentName[] =>
+    segmentsAfter(
       entry,
       pieces.filter(({ name }) => !damaged.has(name)),
       inexact,
@@ -133,22 +133,22 @@ export async function changesFrom(entry: Entry, { files, moment, ...rest }: Chan
   for (let attempt = 1; ;) {
     const way = wayNow();
     const reached = way.at(-1)?.to ?? base;
-    const needed = neededFor(way, entry, moment);
-    const further = way.slice(needed.length, needed.length + furtherMax);
-    const changes = await Changes.read({ ...rest, moment, base, sinceMs: entry.timeMs, pieces: needed, further, inexact }).catch(
+    const needed = selectNeededSegments(way, entry, moment);
+    const further = way.slice(needed.length, needed.length + lookaheadSegmentsMax);
+    const changes = await BackupChangeLog.read({ ...rest, moment, base, sinceMs: entry.timeMs, pieces: needed, further, inexact }).catch(
       (error: unknown) => {
-        if (error instanceof PieceDamaged) return error;
+        if (error instanceof SegmentCorruptError) return error;
         throw error;
       },
     );
-    if (changes instanceof PieceDamaged) {
+    if (changes instanceof SegmentCorruptError) {
       // Try again without this piece, since another run may have written the same changes.
       damaged.set(changes.piece, changes);
       continue;
     }
     // The revision alone decides what to restore, so times do not matter.
     if (revision === undefined && changes.late.length > 0 && attempt++ < exactAttempts) {
-      inexact = new Set([...inexact, ...latePieces(pieces, changes.late)]);
+      inexact = new Set([...inexact, ...findLateSegments(pieces, changes.late)]);
       if (wayNow().some(({ name }, i) => name !== way[i]?.name)) continue;
     }
     if (revision === undefined ? changes.next !== undefined : changes.revision === revision) return changes;
@@ -156,13 +156,13 @@ export async function changesFrom(entry: Entry, { files, moment, ...rest }: Chan
     if (revision !== undefined)
       throw fault === undefined
         ? new BackupError(`${entry.name} and the changes behind it lead to revision ${changes.revision} only`)
-        : new ChangesBroken(fault.message, entry, reached);
+        : new BrokenChainError(fault.message, entry, reached);
     if (pieces.every((piece) => piece.to <= reached)) return changes;
-    const others = (await readCatalogue(rest.place, files)).entries.filter((e) => e.line === entry.line);
-    const beyond = outOfReach(entry, pieces, reached, others, moment);
+    const others = (await readBackupCatalog(rest.place, files)).entries.filter((e) => e.line === entry.line);
+    const beyond = findUnreachableSegment(entry, pieces, reached, others, moment);
     if (beyond === undefined) return changes;
-    if (fault !== undefined) throw new ChangesBroken(fault.message, entry, reached);
-    throw new ChangesMissing(
+    if (fault !== undefined) throw new BrokenChainError(fault.message, entry, reached);
+    throw new SegmentsNotListedError(
       `changes from revision ${reached + 1} to ${beyond.from - 1} are missing in ${rest.place.name}`,
       entry,
       reached,

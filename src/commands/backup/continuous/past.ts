@@ -1,40 +1,40 @@
 /** The state of a store at a revision, made of a base and the changes after it. */
-import type { BucketName, Row, RowScan } from '../../../store/backend.ts';
+import type { BucketName, RevisionRow, RowScan } from '../../../store/backend.ts';
 import type { StoreContent } from '../../../store/bbolt/bolt-store.ts';
 import { AlarmMember, AlarmType } from '../../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../../api/gen/leasepb.ts';
 import type { DiskFile } from '../../../base/disk.ts';
-import { keyValueFields } from '../../../store/revlog/format.ts';
+import { readKeyValueFields } from '../../../store/revlog/format.ts';
 import { BackupError } from '../backup-error.ts';
-import type { KeyRing } from '../key-ring.ts';
-import type { Place } from '../place.ts';
-import { markSeconds } from '../proof.ts';
-import { compactedAt } from './compactions.ts';
-import { openPiece, parsePiece, type PieceName, type StoredPiece, unpacked } from './piece.ts';
-import { type LateRecord, type PieceRecord, recordsIn, RecordType, type RevisionRecord } from './records.ts';
-import type { Scratch } from './scratch.ts';
-import { wholeFile } from './scratch.ts';
+import type { DecryptionKeyRing } from '../key-ring.ts';
+import type { BackupStorage } from '../place.ts';
+import { markerLeaseTtlSeconds } from '../proof.ts';
+import { compactRevisionForRestore } from './compactions.ts';
+import { decryptSegment, parseSegmentFile, type ParsedSegmentName, type VerifiedSegment, decompressSegmentRecords } from './piece.ts';
+import { type LateChangesRecord, type SegmentRecord, decodeSegmentRecords, SegmentRecordType, type RevisionRecord } from './records.ts';
+import type { SegmentScratchFile } from './scratch.ts';
+import { readWholeDiskFile } from './scratch.ts';
 
 /** TTL for leases whose real TTL is unknown. */
-export const lostLeaseSeconds = 60;
+export const unknownLeaseTtlSeconds = 60;
 
 /**
  * The recorded time of a change is that of its arrival. It counts as the time of the change, unless
  * no run had watched the cluster for longer than this, ms. A run that lost its connection knows only
  * to a few seconds since when.
  */
-const unfollowedMsMin = 10_000;
+const watchGapMsMin = 10_000;
 
 /** A time or a revision. With neither, all available changes are applied. */
-export interface Moment {
+export interface ReplayTarget {
   readonly atMs?: number | undefined;
   readonly revision?: number | undefined;
 }
 
-export interface ChangesOptions {
-  readonly place: Place;
-  readonly keys: KeyRing;
-  readonly scratch: Scratch;
+export interface ChangeLogOptions {
+  readonly place: BackupStorage;
+  readonly keys: DecryptionKeyRing;
+  readonly scratch: SegmentScratchFile;
   /** Revision of the base. */
   readonly base: number;
   /**
@@ -43,22 +43,22 @@ export interface ChangesOptions {
    */
   readonly sinceMs: number;
   /** Consecutive pieces that continue from the base. */
-  readonly pieces: readonly PieceName[];
+  readonly pieces: readonly ParsedSegmentName[];
   /**
    * The next pieces after these. A run does not wait long for the TTL of a lease, so it may be there
    * (`lease-times.ts`).
    */
-  readonly further?: readonly PieceName[];
-  /** See `piecesBehind`. */
+  readonly further?: readonly ParsedSegmentName[];
+  /** See `contiguousSegmentsAfter`. */
   readonly inexact?: ReadonlySet<string>;
-  readonly moment: Moment;
+  readonly moment: ReplayTarget;
 }
 
 /**
  * A run did not follow the cluster, and recorded afterwards what had changed. Another run may know
  * the times of these changes.
  */
-export interface LateChanges {
+export interface LateRecordedChanges {
   /** The piece that begins with them; further ones may follow. */
   readonly piece: string;
   /** The last of these revisions. */
@@ -66,7 +66,7 @@ export interface LateChanges {
 }
 
 /** Revisions that were made while no run followed the cluster. */
-interface Unfollowed {
+interface WatchGap {
   readonly from: number;
   readonly to: number;
 }
@@ -74,7 +74,7 @@ interface Unfollowed {
 /** A change may arrive this much earlier than the snapshot before it, ms. */
 const earlyMsMax = 60_000;
 
-export interface NextChange {
+export interface FirstChangeAfterTarget {
   readonly revision: number;
   readonly timeMs: number;
   /**
@@ -90,16 +90,16 @@ export interface NextChange {
 }
 
 /** The changes between a base and a chosen moment. Each piece was read completely. */
-export class Changes {
+export class BackupChangeLog {
   readonly #after: number;
   readonly #files: readonly DiskFile[];
-  readonly #unfollowed: readonly Unfollowed[];
+  readonly #watchGaps: readonly WatchGap[];
   /** The newest revision to restore. */
   readonly revision: number;
   /** When that revision arrived; undefined if it is in the base. */
   readonly timeMs: number | undefined;
   /** The first change after the chosen moment, if there is one. */
-  readonly next: NextChange | undefined;
+  readonly next: FirstChangeAfterTarget | undefined;
   /**
    * A clock was wrong: this change and later ones are included, although they may have been made
    * after the chosen time.
@@ -115,23 +115,23 @@ export class Changes {
   readonly hasPut: boolean;
   /** The chosen moment is before the base, so the base's newest rows are left out. */
   readonly isBeforeBase: boolean;
-  readonly late: readonly LateChanges[];
+  readonly late: readonly LateRecordedChanges[];
   /** Pieces that were replaced by others where possible, since their times are inexact. */
   readonly inexact: ReadonlySet<string>;
 
   private constructor(
     o: Pick<
-      Changes,
+      BackupChangeLog,
       'revision' | 'timeMs' | 'next' | 'doubtfulFrom' | 'leases' | 'untimed' | 'compacted' | 'hasPut' | 'isBeforeBase' | 'late' | 'inexact'
     > & {
       after: number;
       files: readonly DiskFile[];
-      unfollowed: readonly Unfollowed[];
+      unfollowed: readonly WatchGap[];
     },
   ) {
     this.#after = o.after;
     this.#files = o.files;
-    this.#unfollowed = o.unfollowed;
+    this.#watchGaps = o.unfollowed;
     this.revision = o.revision;
     this.timeMs = o.timeMs;
     this.next = o.next;
@@ -146,7 +146,7 @@ export class Changes {
   }
 
   /** @throws BackupError if a piece is damaged or missing, or encrypted with another key */
-  static async read(options: ChangesOptions): Promise<Changes> {
+  static async read(options: ChangeLogOptions): Promise<BackupChangeLog> {
     const { place, keys, scratch, base, sinceMs, pieces, further = [], inexact = new Set(), moment } = options;
     const files: DiskFile[] = [];
     const { atMs = Infinity, revision: wanted = Infinity } = moment;
@@ -156,39 +156,39 @@ export class Changes {
      * later time.
      */
     let found: { readonly main: number; readonly timeMs: number } | undefined;
-    let next: NextChange | undefined;
+    let next: FirstChangeAfterTarget | undefined;
     /** The first change with a later time, and the first one with an impossible time. */
     let [passed, untimed]: (number | undefined)[] = [];
-    let late: LateRecord | undefined;
-    const unfollowed: Unfollowed[] = [];
-    const allLate: LateChanges[] = [];
+    let late: LateChangesRecord | undefined;
+    const unfollowed: WatchGap[] = [];
+    const allLate: LateRecordedChanges[] = [];
     let knownMs = sinceMs;
     let read = after;
     const nowMs = Date.now();
     for (const { name, from, timeMs: endMs } of pieces) {
-      const piece = await soundPiece(place, name);
-      const file = await openPiece(piece, name, keys, scratch).catch((error: unknown) => {
+      const piece = await readVerifiedSegment(place, name);
+      const file = await decryptSegment(piece, name, keys, scratch).catch((error: unknown) => {
         if (!(error instanceof BackupError)) throw error;
         // It was encrypted with another key, but may begin after the chosen moment.
         if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
         if (next !== undefined) return undefined;
-        throw new PieceDamaged(name, error);
+        throw new SegmentCorruptError(name, error);
       });
       if (file === undefined) break;
       files.push(file);
-      for (const record of recordsIn(unpacked(file), name)) {
-        if (record.type === RecordType.late) {
+      for (const record of decodeSegmentRecords(decompressSegmentRecords(file), name)) {
+        if (record.type === SegmentRecordType.late) {
           late = record;
           allLate.push({ piece: name, until: late.until });
         }
-        if (record.type !== RecordType.revision || record.main <= read) continue;
+        if (record.type !== SegmentRecordType.revision || record.main <= read) continue;
         const { main } = record;
         // Pieces of two machines may overlap. The first one counts.
         read = main;
         if (
           late !== undefined &&
           main <= late.until &&
-          record.timeMs - late.sinceMs > unfollowedMsMin &&
+          record.timeMs - late.sinceMs > watchGapMsMin &&
           !(main <= (unfollowed.at(-1)?.to ?? 0))
         )
           unfollowed.push({ from: main, to: late.until });
@@ -208,17 +208,17 @@ export class Changes {
     for (const [i, { name }] of further.entries()) {
       // The next piece may begin with a compaction that was made before its first change.
       if (i > 0 && leases.untimed.size === 0) break;
-      const file = await soundPiece(place, name)
-        .then((piece) => openPiece(piece, name, keys, scratch))
+      const file = await readVerifiedSegment(place, name)
+        .then((piece) => decryptSegment(piece, name, keys, scratch))
         .catch((error: unknown) => {
           // All changes are there without it.
           if (error instanceof BackupError) return undefined;
           throw error;
         });
-      if (file !== undefined) addLater(leases, file, revision);
+      if (file !== undefined) addLaterSideRecords(leases, file, revision);
     }
     const doubtfulFrom = atMs === Infinity ? undefined : (passed ?? untimed);
-    return new Changes({
+    return new BackupChangeLog({
       after,
       files,
       unfollowed,
@@ -235,15 +235,15 @@ export class Changes {
 
   /** Whether the recorded time of a change shows when it was made. */
   hasTimeOf({ main }: RevisionRecord): boolean {
-    return !this.#unfollowed.some(({ from, to }) => main >= from && main <= to);
+    return !this.#watchGaps.some(({ from, to }) => main >= from && main <= to);
   }
 
   /** Returns each revision once, in order. */
   *records(): Generator<RevisionRecord, void> {
     let last = this.#after;
     for (const file of this.#files)
-      for (const record of recordsIn(unpacked(file), file.path)) {
-        if (record.type !== RecordType.revision || record.main <= last) continue;
+      for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path)) {
+        if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
         if (record.main > this.revision) return;
         if (record.main !== last + 1) throw new BackupError(`${file.path} lacks revision ${last + 1}`);
         last = record.main;
@@ -253,10 +253,10 @@ export class Changes {
 }
 
 /** The piece was listed, but somebody has removed it since. */
-export class PieceGone extends BackupError {}
+export class SegmentRemovedError extends BackupError {}
 
 /** The piece was changed, damaged or truncated, or was encrypted with another key. */
-export class PieceDamaged extends BackupError {
+export class SegmentCorruptError extends BackupError {
   readonly piece: string;
 
   constructor(piece: string, cause: BackupError) {
@@ -265,27 +265,27 @@ export class PieceDamaged extends BackupError {
   }
 }
 
-async function soundPiece(place: Place, name: string): Promise<StoredPiece> {
-  const bytes = await readWhole(place, name);
+async function readVerifiedSegment(place: BackupStorage, name: string): Promise<VerifiedSegment> {
+  const bytes = await readWholeStorageFile(place, name);
   try {
-    return parsePiece(bytes, name);
+    return parseSegmentFile(bytes, name);
   } catch (error) {
-    throw error instanceof BackupError ? new PieceDamaged(name, error) : error;
+    throw error instanceof BackupError ? new SegmentCorruptError(name, error) : error;
   }
 }
 
-export async function readWhole(place: Place, name: string): Promise<Buffer> {
+export async function readWholeStorageFile(place: BackupStorage, name: string): Promise<Buffer> {
   const file = await place.open(name).catch(async (error: unknown) => {
-    throw (await place.stat(name)) === undefined ? new PieceGone(`${name} is not in ${place.name} any more`) : error;
+    throw (await place.stat(name)) === undefined ? new SegmentRemovedError(`${name} is not in ${place.name} any more`) : error;
   });
   try {
-    return wholeFile(file);
+    return readWholeDiskFile(file);
   } finally {
     file.close();
   }
 }
 
-/** See `Changes`. */
+/** See `BackupChangeLog`. */
 interface SideRecords {
   readonly leases: Map<bigint, number>;
   readonly untimed: Set<bigint>;
@@ -294,11 +294,11 @@ interface SideRecords {
 }
 
 /** Adds TTLs and compactions that were recorded after the chosen moment. */
-function addLater(found: SideRecords, file: DiskFile, revision: number): void {
+function addLaterSideRecords(found: SideRecords, file: DiskFile, revision: number): void {
   const { leases, untimed } = found;
-  for (const record of recordsIn(unpacked(file), file.path))
-    if (record.type === RecordType.compaction) found.compacted = Math.max(found.compacted, compactedAt(record, revision));
-    else if (record.type === RecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id))
+  for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path))
+    if (record.type === SegmentRecordType.compaction) found.compacted = Math.max(found.compacted, compactRevisionForRestore(record, revision));
+    else if (record.type === SegmentRecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id))
       leases.set(record.id, record.ttlSeconds);
 }
 
@@ -309,13 +309,13 @@ function readSideRecords(files: readonly DiskFile[], after: number, revision: nu
   let isLater = false;
   let compacted = 0;
   for (const file of files)
-    for (const record of recordsIn(unpacked(file), file.path) as Iterable<PieceRecord>) {
-      if (record.type === RecordType.revision) {
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path) as Iterable<SegmentRecord>) {
+      if (record.type === SegmentRecordType.revision) {
         isLater = record.main > revision;
         if (!isLater && record.main > after)
-          for (const { tombstone, value } of record.rows) if (!tombstone) used.add(keyValueFields(value).lease);
-      } else if (record.type === RecordType.compaction) compacted = Math.max(compacted, compactedAt(record, revision));
-      else if (record.type === RecordType.lease && (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id))))
+          for (const { tombstone, value } of record.rows) if (!tombstone) used.add(readKeyValueFields(value).lease);
+      } else if (record.type === SegmentRecordType.compaction) compacted = Math.max(compacted, compactRevisionForRestore(record, revision));
+      else if (record.type === SegmentRecordType.lease && (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id))))
         leases.set(record.id, record.ttlSeconds);
     }
   const hasPut = used.size > 0;
@@ -325,12 +325,12 @@ function readSideRecords(files: readonly DiskFile[], after: number, revision: nu
 }
 
 /** The base with its changes, readable like any other store. */
-export class PastStore implements StoreContent {
+export class ReplayedStore implements StoreContent {
   readonly #base: StoreContent;
-  readonly #changes: Changes;
+  readonly #changes: BackupChangeLog;
   #leases: StoredLeases | undefined;
 
-  constructor(base: StoreContent, changes: Changes) {
+  constructor(base: StoreContent, changes: BackupChangeLog) {
     this.#base = base;
     this.#changes = changes;
   }
@@ -342,7 +342,7 @@ export class PastStore implements StoreContent {
   rows(): RowScan {
     const { revision } = this.#changes;
     const base = this.#base.rows();
-    const later = rowsOf(this.#changes);
+    const later = readChangedRows(this.#changes);
     let isInBase = true;
     return {
       next: () => {
@@ -357,14 +357,14 @@ export class PastStore implements StoreContent {
     };
   }
 
-  /** The number of keys whose lease gets `lostLeaseSeconds`. */
+  /** The number of keys whose lease gets `unknownLeaseTtlSeconds`. */
   countGuessedKeys(): number {
     const { guessed } = this.#readLeases();
     if (guessed.size === 0) return 0;
     const keys = new Set<string>();
     const rows = this.rows();
     for (let row = rows.next(); row !== undefined; row = rows.next()) {
-      const { key, lease } = keyValueFields(row.value);
+      const { key, lease } = readKeyValueFields(row.value);
       keys[guessed.has(lease) ? 'add' : 'delete'](Buffer.from(key).toString('latin1'));
     }
     rows.close();
@@ -375,7 +375,7 @@ export class PastStore implements StoreContent {
   #usedLeases(): Set<bigint> {
     const used = new Set<bigint>();
     const rows = this.rows();
-    for (let row = rows.next(); row !== undefined; row = rows.next()) used.add(keyValueFields(row.value).lease);
+    for (let row = rows.next(); row !== undefined; row = rows.next()) used.add(readKeyValueFields(row.value).lease);
     rows.close();
     used.delete(0n);
     return used;
@@ -406,10 +406,10 @@ export class PastStore implements StoreContent {
       const { ID, TTL } = Lease.decode(value);
       // The mark of a backup proves that a store has everything written before it (`proof.ts`).
       // This is not true for an earlier state, so leave the mark out.
-      if (!isBeforeBase || TTL !== markSeconds || used.has(ID)) leases.set(ID, [key, value]);
+      if (!isBeforeBase || TTL !== markerLeaseTtlSeconds || used.has(ID)) leases.set(ID, [key, value]);
     }
     const guessed = new Set([...untimed, ...used].filter((id) => !leases.has(id)));
-    for (const [id, ttl] of [...[...guessed].map((id) => [id, lostLeaseSeconds] as const), ...this.#changes.leases])
+    for (const [id, ttl] of [...[...guessed].map((id) => [id, unknownLeaseTtlSeconds] as const), ...this.#changes.leases])
       if (ttl === 0) leases.delete(id);
       else leases.set(id, [leaseKey(id), Lease.encode({ ID: id, TTL: ttl })]);
     return (this.#leases = { entries: [...leases.values()].sort(([a], [b]) => Buffer.compare(a, b)), guessed });
@@ -427,7 +427,7 @@ function leaseKey(id: bigint): Buffer {
   return key;
 }
 
-function* rowsOf(changes: Changes): Generator<Row, void> {
+function* readChangedRows(changes: BackupChangeLog): Generator<RevisionRow, void> {
   for (const { main, rows } of changes.records())
     for (const [sub, { tombstone, value }] of rows.entries()) yield { main, sub, tombstone, value };
 }

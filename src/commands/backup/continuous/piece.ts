@@ -24,10 +24,10 @@ import { promisify } from 'node:util';
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants, inflateRawSync } from 'node:zlib';
 import type { DiskFile } from '../../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
-import type { Seal } from '../encryption.ts';
-import type { KeyRing } from '../key-ring.ts';
-import { type LineState, parseState } from './line-state.ts';
-import { type Scratch, wholeFile } from './scratch.ts';
+import type { BackupEncryptor } from '../encryption.ts';
+import type { DecryptionKeyRing } from '../key-ring.ts';
+import { type BackupChainState, parseChainState } from './line-state.ts';
+import { type SegmentScratchFile, readWholeDiskFile } from './scratch.ts';
 
 const magic = Buffer.from('tsetcdCH', 'latin1');
 const formatVersion = 2;
@@ -37,19 +37,19 @@ const digestBytes = 32;
  * The lowest quality, since backups run on machines that also run members. It takes a fourth of the
  * CPU time of DEFLATE, and even less for values that cannot be compressed.
  */
-const quality = 0;
+const compressionQuality = 0;
 /** Uncompressed. A revision is never split, and one that deletes millions of keys is large. */
 const recordsBytesMax = 2 ** 30;
 /** Compressed bytes that Node's threads return at once. Its default of 16 KiB takes a third more time. */
-const packedBytesMax = 1024 * 1024;
-const packedBytesMin = 64;
+const compressedChunkBytesMax = 1024 * 1024;
+const compressedChunkBytesMin = 64;
 /** Smaller records are compressed at once: that takes less time than waking a thread. */
 const inlineBytesMax = 16 * 1024;
 const partMark = 6;
 const partHeaderBytes = 5;
 const compress = promisify(brotliCompress);
 
-export interface PieceName {
+export interface ParsedSegmentName {
   /** Name of the file. */
   readonly name: string;
   /** Eight digits; the same for all pieces that continue one another. */
@@ -61,23 +61,23 @@ export interface PieceName {
   readonly timeMs: number;
 }
 
-const nameShape = /^etcd-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-([0-9a-f]{8})\.(\d{1,16})-(\d{1,16})\.changes$/;
+const segmentNamePattern = /^etcd-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-([0-9a-f]{8})\.(\d{1,16})-(\d{1,16})\.changes$/;
 
-export function pieceName({ line, from, to, timeMs }: Omit<PieceName, 'name'>): string {
+export function formatSegmentName({ line, from, to, timeMs }: Omit<ParsedSegmentName, 'name'>): string {
   return `etcd-${new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '')}-${line}.${from}-${to}.changes`;
 }
 
 /** Returns undefined for other files. */
-export function parsePieceName(name: string): PieceName | undefined {
-  const [, y, mo, d, h, mi, s, line = '', from, to] = nameShape.exec(name) ?? [];
+export function parseSegmentName(name: string): ParsedSegmentName | undefined {
+  const [, y, mo, d, h, mi, s, line = '', from, to] = segmentNamePattern.exec(name) ?? [];
   const piece = { name, line, from: Number(from), to: Number(to), timeMs: Date.parse(`${y}-${mo}-${d}T${h}:${mi}:${s}Z`) };
   return piece.from <= piece.to && !Number.isNaN(piece.timeMs) ? piece : undefined;
 }
 
 /** Compresses records to a part, which other parts can follow. */
-export async function pack(records: Uint8Array): Promise<Buffer> {
-  const chunkSize = Math.min(packedBytesMax, records.length + packedBytesMin);
-  const params = { [constants.BROTLI_PARAM_QUALITY]: quality, [constants.BROTLI_PARAM_SIZE_HINT]: records.length };
+export async function compressSegmentRecords(records: Uint8Array): Promise<Buffer> {
+  const chunkSize = Math.min(compressedChunkBytesMax, records.length + compressedChunkBytesMin);
+  const params = { [constants.BROTLI_PARAM_QUALITY]: compressionQuality, [constants.BROTLI_PARAM_SIZE_HINT]: records.length };
   const packed = await (records.length > inlineBytesMax ? compress : brotliCompressSync)(records, { params, chunkSize });
   const header = Buffer.alloc(partHeaderBytes, partMark);
   header.writeUInt32LE(packed.length, 1);
@@ -86,7 +86,7 @@ export async function pack(records: Uint8Array): Promise<Buffer> {
 }
 
 /** Returns the content of a piece's file with these records from `pack`. */
-export function pieceBytes(records: readonly Uint8Array[], note: LineState, seal: Seal | undefined): Buffer {
+export function encodeSegmentFile(records: readonly Uint8Array[], note: BackupChainState, seal: BackupEncryptor | undefined): Buffer {
   const text = Buffer.from(JSON.stringify({ ...note, ...seal?.note }), 'utf8');
   const header = Buffer.alloc(headerBytes);
   magic.copy(header);
@@ -104,11 +104,11 @@ export function pieceBytes(records: readonly Uint8Array[], note: LineState, seal
   return Buffer.concat([...parts, digest.digest()]);
 }
 
-const digestOf = (bytes: Uint8Array): Buffer => createHash('sha256').update(bytes).digest();
+const computeDigest = (bytes: Uint8Array): Buffer => createHash('sha256').update(bytes).digest();
 
 /** A piece whose checksum was verified. */
-export interface StoredPiece {
-  readonly note: LineState;
+export interface VerifiedSegment {
+  readonly note: BackupChainState;
   /** The records, compressed, and encrypted if `note` has a key id. */
   readonly body: Buffer;
 }
@@ -116,29 +116,29 @@ export interface StoredPiece {
 /**
  * @throws BackupError if the file is not a piece, was changed, or was written by a newer version
  */
-export function parsePiece(file: Uint8Array, name: string): StoredPiece {
+export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegment {
   const bytes = Buffer.from(file.buffer, file.byteOffset, file.length);
   if (bytes.length < headerBytes + digestBytes || !bytes.subarray(0, magic.length).equals(magic))
     throw new BackupError(`${name} is no piece of a continuous backup, or was cut short`);
   if ((bytes[8] as number) > formatVersion) throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
   const end = bytes.length - digestBytes;
-  if (!digestOf(bytes.subarray(0, end)).equals(bytes.subarray(end))) throw new BackupError(`${name} was altered, damaged or cut short`);
+  if (!computeDigest(bytes.subarray(0, end)).equals(bytes.subarray(end))) throw new BackupError(`${name} was altered, damaged or cut short`);
   const from = headerBytes + bytes.readUInt32LE(12);
-  return { note: parseState(bytes.subarray(headerBytes, from), name), body: bytes.subarray(from, end) };
+  return { note: parseChainState(bytes.subarray(headerBytes, from), name), body: bytes.subarray(from, end) };
 }
 
 /**
  * Decrypts the records of a piece into a temporary file. They stay compressed until they are
  * needed. @throws BackupError if no key fits
  */
-export async function openPiece({ note, body }: StoredPiece, name: string, keys: KeyRing, scratch: Scratch): Promise<DiskFile> {
+export async function decryptSegment({ note, body }: VerifiedSegment, name: string, keys: DecryptionKeyRing, scratch: SegmentScratchFile): Promise<DiskFile> {
   return keys.open(scratch.add(body, name), { name, ...note });
 }
 
 /** @throws BackupError */
-export function unpacked(file: DiskFile): Buffer {
+export function decompressSegmentRecords(file: DiskFile): Buffer {
   try {
-    const bytes = wholeFile(file);
+    const bytes = readWholeDiskFile(file);
     if (bytes[0] !== partMark) return inflateRawSync(bytes, { maxOutputLength: recordsBytesMax });
     const parts: Buffer[] = [];
     for (let at = 0; at < bytes.length;) {

@@ -19,7 +19,7 @@ export interface RecorderFacts {
   readonly isWatchOpen: boolean;
 }
 
-export function nextState(state: RecorderState, facts: RecorderFacts): RecorderState {
+export function nextRecorderState(state: RecorderState, facts: RecorderFacts): RecorderState {
   if (state === 'stopped' || facts.hasEnded) return 'stopped';
   if (facts.isStopRequested) return 'draining';
   if (facts.isBufferFull) return 'storage-full';
@@ -41,7 +41,7 @@ export interface WatchProgress {
 }
 
 /** @param isIdle  nothing is to be expected: the cluster has no later revision, or the watch is closed on purpose */
-export function judgeWatch(before: WatchProgress, now: WatchProgress, isIdle: boolean): 'healthy' | 'waiting' | 'slow' | 'stuck' {
+export function classifyWatchProgress(before: WatchProgress, now: WatchProgress, isIdle: boolean): 'healthy' | 'waiting' | 'slow' | 'stuck' {
   if (isIdle || now.revision !== before.revision || now.partialRows > before.partialRows) return 'healthy';
   const silentMs = now.atMs - before.atMs;
   if (silentMs > stuckMs) return 'stuck';

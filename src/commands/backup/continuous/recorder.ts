@@ -9,28 +9,28 @@ import { randomBytes } from 'node:crypto';
 import type { ResponseHeader } from '../../../api/gen/etcdserverpb.ts';
 import { KV } from '../../../api/gen/methods.ts';
 import { Code, RpcError } from '../../../api/status.ts';
-import { utf8 } from '../../../base/bytes.ts';
+import { utf8Bytes } from '../../../base/bytes.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { Disk } from '../../../base/disk.ts';
 import type { Client } from '../../../client/client.ts';
-import { rpcFailure, rpcText, waitFailure } from '../../cli/rpc-failure.ts';
+import { rpcErrorToCommandError, formatRpcError, waitErrorToCommandError } from '../../cli/rpc-failure.ts';
 import { CommandError, ExitCode } from '../../process/exit.ts';
-import type { Entry } from '../catalogue.ts';
-import type { Encryption, Seal } from '../encryption.ts';
-import type { BaseOptions } from '../make.ts';
-import { pause } from '../pause.ts';
-import type { Place } from '../place.ts';
-import { isFull } from '../prune.ts';
-import { type Compaction, findCompaction } from './compactions.ts';
-import { Follower, type FollowerOptions, LineEnded, SetBack } from './follower.ts';
-import { accessOf, hasFewerIdle, hasSameKey, idleOf, type Joined, lineToJoin } from './joining.ts';
-import { LeaseTimes } from './lease-times.ts';
-import { LineWriter } from './line-writer.ts';
-import { revisionOf } from './reach.ts';
-import { judgeWatch, nextState, type RecorderState, type WatchProgress } from './recorder-state.ts';
-import { RecordType } from './records.ts';
-import { type Failing, Standing } from './standing.ts';
-import { Tail } from './tail.ts';
+import type { Manifest } from '../catalogue.ts';
+import type { BackupEncryption, BackupEncryptor } from '../encryption.ts';
+import type { ChainBaseOptions } from '../make.ts';
+import { sleepUnlessAborted } from '../pause.ts';
+import type { BackupStorage } from '../place.ts';
+import { isOutOfSpaceError } from '../prune.ts';
+import { type ObservedCompaction, detectCompaction } from './compactions.ts';
+import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './follower.ts';
+import { fetchAuthRevision, hasFewerNonRevisionEntries, usesSameEncryptionKey, countNonRevisionEntries, type ResumableChain, findResumableChain } from './joining.ts';
+import { LeaseTtlCollector } from './lease-times.ts';
+import { SegmentWriter } from './line-writer.ts';
+import { backupRevision } from './reach.ts';
+import { classifyWatchProgress, nextRecorderState, type RecorderState, type WatchProgress } from './recorder-state.ts';
+import { SegmentRecordType } from './records.ts';
+import { type RecorderFaultSource, ReplicationLag } from './standing.ts';
+import { ChainTailChecksums } from './tail.ts';
 
 /** How often the state is decided, and how soon a failure is retried at first, ms. */
 const tickMs = 1000;
@@ -47,7 +47,7 @@ const bufferPollMs = 200;
 const drainMsMax = 40_000;
 const stopMsMax = 60_000;
 /** The pause after a base is at least this many times as long as making the base took. */
-const restFactor = 10;
+const basePauseFactor = 10;
 /** The longest pause after a failed chain, and after a failed base, ms. Pauses double up to these. */
 const retryMsMax = 60_000;
 const baseRetryMsMax = 600_000;
@@ -58,16 +58,16 @@ export type RecorderEvent =
   /** The storage has all changes up to this revision and time. Also reported without changes, with 0 `bytes`. */
   | { readonly type: 'stored'; readonly revision: number; readonly untilMs: number; readonly bytes: number }
   /** The chain has a new base, or is resumed after this one. */
-  | { readonly type: 'base'; readonly entry: Entry };
+  | { readonly type: 'base'; readonly entry: Manifest };
 
 export interface RecorderOptions {
   readonly clock: Clock;
-  readonly key: Encryption | undefined;
+  readonly key: BackupEncryption | undefined;
   readonly stop: AbortSignal;
   /** Time between two bases. */
   readonly everyMs: number;
   /** Makes a backup that belongs to this chain, and prints it. */
-  makeBase(chain: BaseOptions): Promise<Entry>;
+  makeBase(chain: ChainBaseOptions): Promise<Manifest>;
   /** Reports a failure after which the recorder tries again. If it throws, the recorder ends. */
   tell(error: unknown): void;
   log(line: string): void;
@@ -76,12 +76,12 @@ export interface RecorderOptions {
 
 /** The storage and the cluster. They are opened again for each attempt to resume a chain. */
 export interface RecorderSession {
-  readonly place: Place;
+  readonly place: BackupStorage;
   readonly disk: Disk;
   /** For reads that changes wait for. */
   readonly client: Client;
   readonly leaseClient: Client;
-  readonly watch: Pick<FollowerOptions, 'connection' | 'dialMs'>;
+  readonly watch: Pick<ChangeStreamOptions, 'connection' | 'dialMs'>;
   readonly timeoutMs: number;
   /** Converts an error to one with a message for the user. */
   explain(error: unknown): unknown;
@@ -116,7 +116,7 @@ export async function record(
       options.tell(error);
     }
     if (clock.mono() - beganMs > retryMsMax) waitMs = tickMs;
-    await pause(clock, waitMs, stop);
+    await sleepUnlessAborted(clock, waitMs, stop);
     if (stop.aborted) return false;
   }
 }
@@ -124,7 +124,7 @@ export async function record(
 function withStopDeadline({ clock, stop }: RecorderOptions, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     let timer: Timer | undefined;
-    const expire = (): void => reject(failed('the backup location does not answer: the last changes may be missing'));
+    const expire = (): void => reject(recorderError('the backup location does not answer: the last changes may be missing'));
     const arm = (): void => void (timer = clock.after(stopMsMax, expire));
     if (stop.aborted) arm();
     else stop.addEventListener('abort', arm);
@@ -137,14 +137,14 @@ function withStopDeadline({ clock, stop }: RecorderOptions, work: Promise<void>)
 
 interface ChainStart {
   readonly clusterId: string;
-  readonly tail: Tail;
+  readonly tail: ChainTailChecksums;
   readonly coveredMs: number;
   readonly idle: number;
-  readonly seal: Seal | undefined;
-  readonly leases: LeaseTimes;
-  readonly joined: Joined | undefined;
+  readonly seal: BackupEncryptor | undefined;
+  readonly leases: LeaseTtlCollector;
+  readonly joined: ResumableChain | undefined;
   /** The backup from which the next changes can be restored. */
-  readonly base: Entry | undefined;
+  readonly base: Manifest | undefined;
 }
 
 /** Records one chain. Each of its steps runs repeatedly until the state is `stopped`, and returns the pause before its next run. */
@@ -154,24 +154,24 @@ class ChainRecorder {
   readonly #earlier: EarlierChains;
   readonly #start: ChainStart;
   readonly #id: string;
-  readonly #tail: Tail;
-  readonly #standing: Standing;
-  readonly #writer: LineWriter;
-  readonly #follower: Follower;
+  readonly #tail: ChainTailChecksums;
+  readonly #lag: ReplicationLag;
+  readonly #writer: SegmentWriter;
+  readonly #changeStream: ChangeStream;
   readonly #ended = new AbortController();
   #state: RecorderState = 'resuming';
-  #base: Entry | undefined;
+  #base: Manifest | undefined;
   /** Aborted to request a base before the next one is due. */
   #baseWanted = new AbortController();
   #baseRetryMs: number;
   #progress: WatchProgress;
   #watchRefusals = 0;
   /** Compactions that wait for the next segment. */
-  readonly #compactions: Compaction[];
+  readonly #compactions: ObservedCompaction[];
   /** The last revision, and the time, at which compactions were checked. */
   #compactionCheck = { revision: 0, atMs: 0 };
   /** The last heartbeat. The chain's file may still contain the fault of an earlier run. */
-  #noted: { readonly fault: string | undefined; readonly atMs: number };
+  #lastHeartbeat: { readonly fault: string | undefined; readonly atMs: number };
 
   /** Continues an existing chain of this cluster, or begins a new one. */
   static async resume(options: RecorderOptions, session: RecorderSession, earlier: EarlierChains): Promise<ChainRecorder> {
@@ -180,18 +180,18 @@ class ChainRecorder {
     const beganMs = clock.wall();
     const { revision, clusterId: id } = await readHeader(session);
     const clusterId = id.toString(16);
-    const { joined, lost } = await lineToJoin({ ...earlier, ...session, clusterId, revision });
+    const { joined, lost } = await findResumableChain({ ...earlier, ...session, clusterId, revision });
     if (lost !== undefined) earlier.lost.add(lost);
-    const leases = new LeaseTimes(session.leaseClient, timeoutMs, clock);
+    const leases = new LeaseTtlCollector(session.leaseClient, timeoutMs, clock);
     // On a busy machine each of these takes seconds, and changes wait until the watch begins.
     const [idle, seal] = await Promise.all([
-      idleOf(client, timeoutMs, joined?.state.idle),
+      countNonRevisionEntries(client, timeoutMs, joined?.state.idle),
       key?.begin(),
       leases.look(joined === undefined),
     ]);
     // Changes are read with the key of their base, so another key needs a new base.
-    const base = joined !== undefined && (await hasSameKey(joined, { ...session, key, note: seal?.note })) ? joined.base : undefined;
-    const tail = new Tail(joined?.state.revision ?? revision, joined?.state.tail);
+    const base = joined !== undefined && (await usesSameEncryptionKey(joined, { ...session, key, note: seal?.note })) ? joined.base : undefined;
+    const tail = new ChainTailChecksums(joined?.state.revision ?? revision, joined?.state.tail);
     const coveredMs = joined?.state.timeMs ?? beganMs;
     return new ChainRecorder(options, session, earlier, { clusterId, tail, coveredMs, idle, seal, leases, joined, base });
   }
@@ -209,11 +209,11 @@ class ChainRecorder {
     // Until there is a first base, nothing can be restored. So try again soon.
     this.#baseRetryMs = start.base === undefined ? tickMs : retryMsMax;
     this.#progress = { revision: tail.last, partialRows: 0, atMs: clock.mono() };
-    this.#noted = { fault: '', atMs: clock.mono() };
+    this.#lastHeartbeat = { fault: '', atMs: clock.mono() };
     const compaction = joined?.state.compaction;
     this.#compactions = compaction === undefined ? [] : [compaction];
-    this.#standing = new Standing(tail, start.coveredMs, clock);
-    this.#writer = new LineWriter({
+    this.#lag = new ReplicationLag(tail, start.coveredMs, clock);
+    this.#writer = new SegmentWriter({
       ...start,
       clock,
       place: session.place,
@@ -223,32 +223,32 @@ class ChainRecorder {
       bases: joined?.bases ?? [],
       beside: async () => [
         ...(await leases.take()),
-        ...this.#compactions.splice(0).map((one) => ({ ...one, type: RecordType.compaction })),
+        ...this.#compactions.splice(0).map((one) => ({ ...one, type: SegmentRecordType.compaction })),
       ],
-      cannotRemove: (why) =>
+      onRemoveFailed: (why) =>
         options.log(
           `merged change segments cannot be removed, so files pile up: ${why}; allow deletion, or run \`backup prune\` as a user who may delete`,
         ),
       failed: (error) => {
-        this.#tell(error);
+        this.#reportError(error);
         // Old backups are removed only after a new one was made. So make one now, since `--keep` may free space.
-        if (isFull(error)) this.#baseWanted.abort();
+        if (isOutOfSpaceError(error)) this.#baseWanted.abort();
       },
       recovered: (revision) => options.log(`${session.place.name} stores changes again: the backup has all up to revision ${revision}`),
       stored: (stored) => options.observe?.({ type: 'stored', ...stored }),
       replaced: () => this.#end(),
     });
-    this.#follower = new Follower({
+    this.#changeStream = new ChangeStream({
       ...session.watch,
       tail,
       arrive: (last) => {
-        const late = this.#standing.lateUpTo(last);
-        if (late > 0) this.#writer.addLate(this.#standing.coveredMs, late);
+        const late = this.#lag.lastLateRevision(last);
+        if (late > 0) this.#writer.addLate(this.#lag.coveredMs, late);
       },
       take: (main, rows) => {
         for (const { lease } of rows) leases.see(lease);
         this.#writer.add(main, rows);
-        if (this.#writer.isFull) this.#follower.stop();
+        if (this.#writer.isFull) this.#changeStream.stop();
       },
     });
   }
@@ -258,7 +258,7 @@ class ChainRecorder {
     const { clock, stop, everyMs } = this.#options;
     const { joined, base } = this.#start;
     // From now on, another run can continue this chain, even if this one is killed before its first segment.
-    if (joined === undefined) await this.#writer.cover(this.#standing.coveredMs);
+    if (joined === undefined) await this.#writer.cover(this.#lag.coveredMs);
     if (base !== undefined) {
       this.#options.log(`going on with every change from revision ${this.#tail.last + 1} on, behind ${base.name}`);
       this.#options.observe?.({ type: 'base', entry: base });
@@ -274,11 +274,11 @@ class ChainRecorder {
       this.#untilBaseIsDue(baseDueMs).then(() => this.#repeat(0, () => this.#makeBase())),
     ]);
     await this.#writer.end(stop);
-    await this.#writer.cover(this.#standing.coveredMs, this.#standing.fault);
+    await this.#writer.cover(this.#lag.coveredMs, this.#lag.fault);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
-    if (this.#base === undefined) throw failed('stopped before the first full backup: the changes cannot be restored without one');
+    if (this.#base === undefined) throw recorderError('stopped before the first full backup: the changes cannot be restored without one');
     const lack = await drained;
-    if (lack !== undefined) throw failed(`${lack}: changes behind revision ${this.#tail.last} may be missing`);
+    if (lack !== undefined) throw recorderError(`${lack}: changes behind revision ${this.#tail.last} may be missing`);
   }
 
   async #repeat(firstPauseMs: number, step: () => Promise<number>): Promise<void> {
@@ -294,13 +294,13 @@ class ChainRecorder {
 
   /** The only place where the state changes. */
   #decide(): RecorderState {
-    const state = nextState(this.#state, {
+    const state = nextRecorderState(this.#state, {
       hasEnded: this.#ended.signal.aborted,
       isStopRequested: this.#options.stop.aborted,
       isBufferFull: this.#writer.isFull,
-      hasFault: this.#standing.fault !== undefined || this.#writer.isFailing,
+      hasFault: this.#lag.fault !== undefined || this.#writer.isFailing,
       hasBase: this.#base !== undefined,
-      isWatchOpen: this.#follower.isOpen,
+      isWatchOpen: this.#changeStream.isOpen,
     });
     if (state !== this.#state) this.#options.observe?.({ type: 'state', state });
     return (this.#state = state);
@@ -308,12 +308,12 @@ class ChainRecorder {
 
   #end(): void {
     this.#ended.abort();
-    this.#follower.stop();
+    this.#changeStream.stop();
   }
 
   async #tick(): Promise<number> {
-    this.#standing.beat();
-    this.#start.leases.askSoon();
+    this.#lag.beat();
+    this.#start.leases.prefetchTtls();
     return tickMs;
   }
 
@@ -325,7 +325,7 @@ class ChainRecorder {
     this.#compactionCheck = check;
     const { facts } = this.#writer;
     try {
-      const found = await findCompaction(this.#session.client, this.#session.timeoutMs, facts.compaction?.compacted ?? 1);
+      const found = await detectCompaction(this.#session.client, this.#session.timeoutMs, facts.compaction?.compacted ?? 1);
       if (found !== undefined) this.#compactions.push((facts.compaction = found));
     } catch (error) {
       // The other steps report a cluster that does not answer.
@@ -340,18 +340,18 @@ class ChainRecorder {
     const { client, timeoutMs } = this.#session;
     const { facts } = this.#writer;
     const beganMs = this.#options.clock.mono();
-    let failing: Failing = 'cluster';
+    let failing: RecorderFaultSource = 'cluster';
     try {
-      const [{ revision, clusterId }, idle] = await Promise.all([this.#ask(), idleOf(client, timeoutMs, facts.idle)]);
-      if (clusterId.toString(16) !== this.#start.clusterId || hasFewerIdle(idle, facts.idle))
-        throw new SetBack('the cluster was restored or made anew');
+      const [{ revision, clusterId }, idle] = await Promise.all([this.#fetchHeader(), countNonRevisionEntries(client, timeoutMs, facts.idle)]);
+      if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
+        throw new HistoryDiverged('the cluster was restored or made anew');
       if (this.#decide() === 'stopped') return 0;
-      if (revision > this.#tail.last) this.#writer.addLate(this.#standing.coveredMs, revision);
+      if (revision > this.#tail.last) this.#writer.addLate(this.#lag.coveredMs, revision);
       failing = 'watch';
-      await this.#follower.follow();
+      await this.#changeStream.follow();
       this.#watchRefusals = 0;
     } catch (error) {
-      if (error instanceof LineEnded) throw this.#abandonChain(error);
+      if (error instanceof BackupChainEnded) throw this.#abandonChain(error);
       // Each attempt asks another endpoint, and one of them may accept the watch. A single one refuses it during an election.
       if (failing === 'cluster' || ++this.#watchRefusals >= Math.max(2, client.endpoints.length)) this.#report(failing, error);
     }
@@ -360,34 +360,34 @@ class ChainRecorder {
 
   /** Checks independently of the watch whether this is still the same cluster, and whether the watch delivers all changes. */
   async #probe(): Promise<number> {
-    const follower = this.#follower;
+    const follower = this.#changeStream;
     const before = this.#progress;
     let revision: number;
     try {
-      ({ revision } = await this.#ask());
+      ({ revision } = await this.#fetchHeader());
     } catch (error) {
       // If the cluster does not answer, `#watch` reports it. But a watch stays open when authentication is enabled.
-      if (!isRefusal(error)) return probeMs;
-      this.#standing.refused();
+      if (!isAuthError(error)) return probeMs;
+      this.#lag.refused();
       this.#report('cluster', error);
       return probeMs;
     }
     if (revision < before.revision)
       throw this.#abandonChain(
-        new SetBack(`the cluster was restored or made anew: it is at revision ${revision} instead of ${before.revision}`),
+        new HistoryDiverged(`the cluster was restored or made anew: it is at revision ${revision} instead of ${before.revision}`),
       );
-    this.#standing.awake();
+    this.#lag.markResponsive();
     const now = { revision: this.#tail.last, partialRows: follower.incomplete, atMs: this.#options.clock.mono() };
-    const verdict = judgeWatch(before, now, revision === before.revision || this.#writer.isFull);
+    const verdict = classifyWatchProgress(before, now, revision === before.revision || this.#writer.isFull);
     if (verdict === 'healthy') this.#progress = now;
-    else if (verdict === 'slow' && follower.tryUndivided()) this.#progress = { ...before, partialRows: 0 };
+    else if (verdict === 'slow' && follower.retryUnfragmented()) this.#progress = { ...before, partialRows: 0 };
     else if (verdict === 'stuck') {
-      const why = follower.loss === undefined ? `${follower.endpoint} delivers nothing` : rpcText(follower.loss);
+      const why = follower.loss === undefined ? `${follower.endpoint} delivers nothing` : formatRpcError(follower.loss);
       this.#report('watch', new CommandError(ExitCode.Error, why, { cause: follower.loss }));
-      follower.moveOn();
+      follower.switchMember();
       this.#progress = { ...now, partialRows: 0 };
     }
-    if (this.#standing.recovers(follower.isOpen))
+    if (this.#lag.tryClearFault(follower.isOpen))
       this.#options.log(`changes arrive again: the backup has all up to revision ${this.#tail.last}`);
     return probeMs;
   }
@@ -399,19 +399,19 @@ class ChainRecorder {
   async #heartbeat(): Promise<number> {
     const { client, timeoutMs } = this.#session;
     const { facts } = this.#writer;
-    const { fault, coveredMs } = this.#standing;
+    const { fault, coveredMs } = this.#lag;
     const nowMs = this.#options.clock.mono();
-    const isDue = nowMs - this.#noted.atMs >= heartbeatMs;
-    if (!isDue && this.#noted.fault === fault) return probeMs;
-    if (isDue) this.#noted = { ...this.#noted, atMs: nowMs };
+    const isDue = nowMs - this.#lastHeartbeat.atMs >= heartbeatMs;
+    if (!isDue && this.#lastHeartbeat.fault === fault) return probeMs;
+    if (isDue) this.#lastHeartbeat = { ...this.#lastHeartbeat, atMs: nowMs };
     try {
       await this.#writer.cover(coveredMs, fault);
-      this.#noted = { ...this.#noted, fault };
+      this.#lastHeartbeat = { ...this.#lastHeartbeat, fault };
       if (!isDue) return probeMs;
       await this.#start.leases.look();
-      facts.idle = await idleOf(client, timeoutMs, facts.idle);
+      facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);
       // A watch does not report changes of users and roles.
-      if ((await accessOf(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
+      if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
     } catch {
       // If the cluster or the storage does not answer, the other steps report it.
     }
@@ -425,13 +425,13 @@ class ChainRecorder {
     const beganMs = clock.mono();
     try {
       // Otherwise, a disk that is not mounted would lack the new users until the next base.
-      await this.#writer.checkPlace();
-      const access = await accessOf(this.#session.client, this.#session.timeoutMs);
+      await this.#writer.checkStorage();
+      const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({ lostLines: this.#earlier.lost, idAt: (revision) => this.#awaitRevision(revision) });
-      const revision = revisionOf(base);
+      const revision = backupRevision(base);
       const { firstRevision } = this.#writer;
       if (revision + 1 < firstRevision)
-        throw failed(`${base.name} ends with revision ${revision}, before the changes that follow from ${firstRevision} on`);
+        throw recorderError(`${base.name} ends with revision ${revision}, before the changes that follow from ${firstRevision} on`);
       if (this.#base === undefined || this.#base === joined?.base)
         this.#options.log(`following every change from revision ${revision + 1} on`);
       this.#base = base;
@@ -441,7 +441,7 @@ class ChainRecorder {
     } catch (error) {
       // After the signal to stop, `makeBase` gives up, while the last changes are still arriving.
       if (this.#ended.signal.aborted || stop.aborted) return stopMsMax;
-      this.#tell(error);
+      this.#reportError(error);
       // An attempt that fails late has cost the cluster as much as a backup.
       const pauseMs = Math.min(everyMs, Math.max(this.#baseRetryMs, clock.mono() - beganMs));
       this.#baseRetryMs = Math.min(baseRetryMsMax, this.#baseRetryMs * 2);
@@ -451,14 +451,14 @@ class ChainRecorder {
     this.#baseWanted = new AbortController();
     this.#baseRetryMs = retryMsMax;
     // Without this pause, frequent changes of users would cause full backups all day.
-    const restMs = Math.min(everyMs, (clock.mono() - beganMs) * restFactor);
+    const restMs = Math.min(everyMs, (clock.mono() - beganMs) * basePauseFactor);
     await this.#pause(restMs);
     await this.#untilBaseIsDue(everyMs - restMs);
     return 0;
   }
 
   async #untilBaseIsDue(ms: number): Promise<void> {
-    if (ms > 0) await pause(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
+    if (ms > 0) await sleepUnlessAborted(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
   }
 
   /**
@@ -468,8 +468,8 @@ class ChainRecorder {
    */
   async #awaitRevision(revision: number): Promise<string> {
     // An empty store has no changes.
-    await this.#waitUntil(changeWaitMs, () => revision <= 1 || this.#follower.seen >= revision);
-    if (this.#earlier.ended.has(this.#id)) throw failed('no backup was made: the cluster was set back meanwhile');
+    await this.#waitUntil(changeWaitMs, () => revision <= 1 || this.#changeStream.seen >= revision);
+    if (this.#earlier.ended.has(this.#id)) throw recorderError('no backup was made: the cluster was set back meanwhile');
     return this.#id;
   }
 
@@ -478,25 +478,25 @@ class ChainRecorder {
     const { clock, stop } = this.#options;
     const tail = this.#tail;
     const signal = AbortSignal.any([stop, this.#ended.signal]);
-    while (!signal.aborted) await pause(clock, this.#options.everyMs, signal);
+    while (!signal.aborted) await sleepUnlessAborted(clock, this.#options.everyMs, signal);
     if (this.#decide() !== 'draining') return undefined;
     const latestMs = clock.mono() + drainMsMax;
     let revision = Infinity;
     // The members may be electing a leader.
     await this.#waitUntil(
       changeWaitMs,
-      async () => (revision = (await this.#ask().catch(() => undefined))?.revision ?? Infinity) < Infinity,
+      async () => (revision = (await this.#fetchHeader().catch(() => undefined))?.revision ?? Infinity) < Infinity,
     );
     for (let last = 0; revision < Infinity && last < tail.last && tail.last < revision && clock.mono() < latestMs;) {
       last = tail.last;
       if (await this.#waitUntil(changeWaitMs / 2, () => tail.last > last)) continue;
-      this.#follower.tryUndivided();
+      this.#changeStream.retryUnfragmented();
       await this.#waitUntil(changeWaitMs / 2, () => tail.last > last);
     }
     if (tail.last >= revision) await this.#checkCompaction();
     this.#end();
     if (tail.last >= revision) return undefined;
-    return this.#standing.fault ?? (revision === Infinity ? 'the cluster does not answer' : `the cluster is at revision ${revision}`);
+    return this.#lag.fault ?? (revision === Infinity ? 'the cluster does not answer' : `the cluster is at revision ${revision}`);
   }
 
   /** @returns false if the time passed, or the chain ended, before the condition held */
@@ -508,67 +508,67 @@ class ChainRecorder {
   }
 
   #pause(ms: number): Promise<void> {
-    return pause(this.#options.clock, ms, this.#ended.signal);
+    return sleepUnlessAborted(this.#options.clock, ms, this.#ended.signal);
   }
 
-  async #ask(): Promise<ResponseHeader> {
+  async #fetchHeader(): Promise<ResponseHeader> {
     const askedMs = this.#options.clock.wall();
     const { last } = this.#tail;
     const header = await readHeader(this.#session);
     // With a lower revision than before, it is not the same cluster any more.
-    if (header.revision >= last) this.#standing.saw(header.revision, askedMs);
+    if (header.revision >= last) this.#lag.saw(header.revision, askedMs);
     return header;
   }
 
   /** Reports why changes do not arrive: once for each outage and kind of failure. */
-  #report(failing: Failing, error: unknown): void {
-    const known = waitFailure(error, undefined);
+  #report(failing: RecorderFaultSource, error: unknown): void {
+    const known = waitErrorToCommandError(error, undefined);
     if (failing === 'cluster') {
-      if (this.#standing.fails(failing, isRefusal(error) ? known.message : 'the cluster does not answer')) this.#tell(known);
+      if (this.#lag.fails(failing, isAuthError(error) ? known.message : 'the cluster does not answer')) this.#reportError(known);
       return;
     }
     if (!(known instanceof CommandError)) throw known;
     const fault = `changes behind revision ${this.#tail.last} do not arrive: ${known.message}`;
-    if (!this.#standing.fails(failing, fault)) return;
+    if (!this.#lag.fails(failing, fault)) return;
     const remedy =
       'other calls are answered, so look for what stops this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
-    this.#tell(new CommandError(known.exit, `${fault}; ${remedy}`, { cause: known.cause }));
+    this.#reportError(new CommandError(known.exit, `${fault}; ${remedy}`, { cause: known.cause }));
   }
 
-  #tell(error: unknown): void {
+  #reportError(error: unknown): void {
     this.#options.tell(this.#session.explain(error));
   }
 
   /** @returns the error after which another chain has to begin */
-  #abandonChain(why: LineEnded): CommandError {
+  #abandonChain(why: BackupChainEnded): CommandError {
     this.#earlier.ended.add(this.#id);
     this.#earlier.compacted = why.compacted;
-    if (why instanceof SetBack) this.#earlier.lost.add(this.#id);
-    return failed(`${why.message}; beginning anew with a full backup`);
+    if (why instanceof HistoryDiverged) this.#earlier.lost.add(this.#id);
+    return recorderError(`${why.message}; beginning anew with a full backup`);
   }
 }
 
-const failed = (message: string): CommandError => new CommandError(ExitCode.Error, message);
+const recorderError = (message: string): CommandError => new CommandError(ExitCode.Error, message);
 
 /** A linearizable read, so the returned revision includes every acknowledged change. */
 async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promise<ResponseHeader> {
   try {
-    const { header } = await client.call(KV.range, { key: utf8('health'), countOnly: true }, { timeoutMs });
-    if (header === undefined) throw failed('the cluster does not tell its revision');
+    const { header } = await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true }, { timeoutMs });
+    if (header === undefined) throw recorderError('the cluster does not tell its revision');
     return header;
   } catch (error) {
     // The token contains a raft index. A restored etcd begins with a low one, and answers no call
     // with this token until it has reached that index, perhaps after days. So log in again.
     if (error instanceof RpcError && error.code === Code.DeadlineExceeded)
       for (const connection of [client.connection, watch.connection]) connection.forgetToken();
-    throw rpcFailure(error);
+    throw rpcErrorToCommandError(error);
   }
 }
 
-const refusals: readonly Code[] = [Code.InvalidArgument, Code.PermissionDenied, Code.Unauthenticated];
+const authErrorCodes: readonly Code[] = [Code.InvalidArgument, Code.PermissionDenied, Code.Unauthenticated];
 
 /** Whether the cluster requires another user. */
-function isRefusal(error: unknown): boolean {
+function isAuthError(error: unknown): boolean {
   const cause = error instanceof CommandError ? error.cause : undefined;
-  return cause instanceof RpcError && refusals.includes(cause.code);
+  return cause instanceof RpcError && authErrorCodes.includes(cause.code);
 }

@@ -11,9 +11,9 @@
  */
 import { bigVarintSize, varintSize, writeBigVarint, writeVarint } from '../../../base/varint.ts';
 import { BackupError } from '../backup-error.ts';
-import type { Compaction } from './compactions.ts';
+import type { ObservedCompaction } from './compactions.ts';
 
-export const RecordType = { revision: 1, lease: 2, late: 3, compaction: 4 } as const;
+export const SegmentRecordType = { revision: 1, lease: 2, late: 3, compaction: 4 } as const;
 
 /** A row of the `key` bucket. Its index among the rows of its revision is its sub revision. */
 export interface ChangedRow {
@@ -23,7 +23,7 @@ export interface ChangedRow {
 }
 
 export interface RevisionRecord {
-  readonly type: typeof RecordType.revision;
+  readonly type: typeof SegmentRecordType.revision;
   readonly main: number;
   /** When the revision arrived, by the clock of the machine that makes the backup. */
   readonly timeMs: number;
@@ -31,22 +31,22 @@ export interface RevisionRecord {
 }
 
 export interface LeaseRecord {
-  readonly type: typeof RecordType.lease;
+  readonly type: typeof SegmentRecordType.lease;
   readonly id: bigint;
   readonly ttlSeconds: number;
 }
 
-export interface LateRecord {
-  readonly type: typeof RecordType.late;
+export interface LateChangesRecord {
+  readonly type: typeof SegmentRecordType.late;
   readonly sinceMs: number;
   readonly until: number;
 }
 
-export interface CompactionRecord extends Compaction {
-  readonly type: typeof RecordType.compaction;
+export interface CompactionRecord extends ObservedCompaction {
+  readonly type: typeof SegmentRecordType.compaction;
 }
 
-export type PieceRecord = RevisionRecord | LeaseRecord | LateRecord | CompactionRecord;
+export type SegmentRecord = RevisionRecord | LeaseRecord | LateChangesRecord | CompactionRecord;
 
 const startBytes = 64 * 1024;
 /** Bytes of a length that is written before it is known. */
@@ -56,7 +56,7 @@ const revisionBytesMax = 1 + lengthBytes + 8 + 8;
 const rowHeaderBytesMax = 8;
 
 /** Encodes records. */
-export class RecordWriter {
+export class SegmentRecordWriter {
   #buffer: Buffer;
   #used = 0;
 
@@ -69,20 +69,20 @@ export class RecordWriter {
     return this.#used;
   }
 
-  add(record: PieceRecord): void {
+  add(record: SegmentRecord): void {
     const bytes = sizeOf(record);
     this.#reserve(bytes + varintSize(bytes) + 1);
     const into = this.#buffer;
     let at = writeVarint(into, writeVarint(into, this.#used, record.type), bytes);
-    if (record.type === RecordType.revision) {
+    if (record.type === SegmentRecordType.revision) {
       at = writeVarint(into, writeVarint(into, at, record.main), record.timeMs);
       for (const { tombstone, value } of record.rows) {
-        at = writeVarint(into, at, lengthMark(value, tombstone));
+        at = writeVarint(into, at, encodeRowLength(value, tombstone));
         into.set(value, at);
         at += value.length;
       }
-    } else if (record.type === RecordType.lease) at = writeVarint(into, writeBigVarint(into, at, record.id), record.ttlSeconds);
-    else if (record.type === RecordType.compaction) at = writeVarint(into, writeVarint(into, at, record.compacted), record.revision);
+    } else if (record.type === SegmentRecordType.lease) at = writeVarint(into, writeBigVarint(into, at, record.id), record.ttlSeconds);
+    else if (record.type === SegmentRecordType.compaction) at = writeVarint(into, writeVarint(into, at, record.compacted), record.revision);
     else at = writeVarint(into, writeVarint(into, at, record.sinceMs), record.until);
     this.#used = at;
   }
@@ -99,11 +99,11 @@ export class RecordWriter {
     const from = this.#used + 1 + lengthBytes;
     let at = writeVarint(into, writeVarint(into, from, main), timeMs);
     for (const { tombstone, value } of rows) {
-      at = writeVarint(into, at, lengthMark(value, tombstone));
+      at = writeVarint(into, at, encodeRowLength(value, tombstone));
       into.set(value, at);
       at += value.length;
     }
-    into[this.#used] = RecordType.revision;
+    into[this.#used] = SegmentRecordType.revision;
     let rest = at - from;
     for (let i = from - lengthBytes; i < from - 1; i++, rest >>>= 7) into[i] = (rest & 127) | 128;
     into[from - 1] = rest;
@@ -126,14 +126,14 @@ export class RecordWriter {
   }
 }
 
-const lengthMark = (value: Uint8Array, tombstone: boolean): number => value.length * 2 + Number(tombstone);
+const encodeRowLength = (value: Uint8Array, tombstone: boolean): number => value.length * 2 + Number(tombstone);
 
-function sizeOf(record: PieceRecord): number {
-  if (record.type === RecordType.lease) return bigVarintSize(record.id) + varintSize(record.ttlSeconds);
-  if (record.type === RecordType.late) return varintSize(record.sinceMs) + varintSize(record.until);
-  if (record.type === RecordType.compaction) return varintSize(record.compacted) + varintSize(record.revision);
+function sizeOf(record: SegmentRecord): number {
+  if (record.type === SegmentRecordType.lease) return bigVarintSize(record.id) + varintSize(record.ttlSeconds);
+  if (record.type === SegmentRecordType.late) return varintSize(record.sinceMs) + varintSize(record.until);
+  if (record.type === SegmentRecordType.compaction) return varintSize(record.compacted) + varintSize(record.revision);
   let bytes = varintSize(record.main) + varintSize(record.timeMs);
-  for (const { tombstone, value } of record.rows) bytes += varintSize(lengthMark(value, tombstone)) + value.length;
+  for (const { tombstone, value } of record.rows) bytes += varintSize(encodeRowLength(value, tombstone)) + value.length;
   return bytes;
 }
 
@@ -141,13 +141,13 @@ function sizeOf(record: PieceRecord): number {
  * Reads records in order, and skips those of unknown types. Rows are views of the bytes. @throws
  * BackupError if the data is truncated
  */
-export function* recordsIn(bytes: Uint8Array, name: string): Generator<PieceRecord, void> {
+export function* decodeSegmentRecords(bytes: Uint8Array, name: string): Generator<SegmentRecord, void> {
   let at = 0;
   const big = (): bigint => {
     let n = 0n;
     for (let shift = 0n; ; shift += 7n) {
       const byte = bytes[at++];
-      if (byte === undefined || shift > 63n) throw damaged(name);
+      if (byte === undefined || shift > 63n) throw corruptSegmentError(name);
       n |= BigInt(byte & 127) << shift;
       if (byte < 128) return n;
     }
@@ -156,7 +156,7 @@ export function* recordsIn(bytes: Uint8Array, name: string): Generator<PieceReco
     let n = 0;
     for (let scale = 1; ; scale *= 128) {
       const byte = bytes[at++];
-      if (byte === undefined || scale > 2 ** 49) throw damaged(name);
+      if (byte === undefined || scale > 2 ** 49) throw corruptSegmentError(name);
       n += (byte & 127) * scale;
       if (byte < 128) return n;
     }
@@ -164,8 +164,8 @@ export function* recordsIn(bytes: Uint8Array, name: string): Generator<PieceReco
   while (at < bytes.length) {
     const type = number();
     const end = number() + at;
-    if (end > bytes.length) throw damaged(name);
-    if (type === RecordType.revision) {
+    if (end > bytes.length) throw corruptSegmentError(name);
+    if (type === SegmentRecordType.revision) {
       const main = number();
       const timeMs = number();
       const rows: ChangedRow[] = [];
@@ -176,12 +176,12 @@ export function* recordsIn(bytes: Uint8Array, name: string): Generator<PieceReco
         at = next;
       }
       yield { type, main, timeMs, rows };
-    } else if (type === RecordType.lease) yield { type, id: BigInt.asIntN(64, big()), ttlSeconds: number() };
-    else if (type === RecordType.late) yield { type, sinceMs: number(), until: number() };
-    else if (type === RecordType.compaction) yield { type, compacted: number(), revision: number() };
+    } else if (type === SegmentRecordType.lease) yield { type, id: BigInt.asIntN(64, big()), ttlSeconds: number() };
+    else if (type === SegmentRecordType.late) yield { type, sinceMs: number(), until: number() };
+    else if (type === SegmentRecordType.compaction) yield { type, compacted: number(), revision: number() };
     else at = end;
-    if (at !== end) throw damaged(name);
+    if (at !== end) throw corruptSegmentError(name);
   }
 }
 
-const damaged = (name: string): BackupError => new BackupError(`${name} holds something that is no record of changes`);
+const corruptSegmentError = (name: string): BackupError => new BackupError(`${name} holds something that is no record of changes`);

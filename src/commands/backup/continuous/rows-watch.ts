@@ -3,22 +3,22 @@
  * themselves; a backup first has to check whether the next member has the same revisions.
  */
 import type { WatchRequest } from '../../../api/gen/etcdserverpb.ts';
-import { gatherMetadata } from '../../../api/metadata.ts';
+import { watchBatchDelayMetadataKey } from '../../../api/metadata.ts';
 import { Code, RpcError, type Status } from '../../../api/status.ts';
-import type { Slot } from '../../../client/balancer.ts';
-import { EtcdError, isStaleToken, reasonOf, WatchCanceledError } from '../../../client/errors.ts';
-import { isAlive } from '../../../client/hanging.ts';
+import type { BalancerEndpoint } from '../../../client/balancer.ts';
+import { EtcdError, isStaleToken, etcdErrorName, WatchCanceledError } from '../../../client/errors.ts';
+import { probeEndpointLiveness } from '../../../client/hanging.ts';
 import type { CallLayer } from '../../../client/layer.ts';
-import { isStaleReason } from '../../../client/watch.ts';
-import { WholeRevisions } from '../../../client/whole-revisions.ts';
+import { isStaleTokenCancelReason } from '../../../client/watch.ts';
+import { WatchFragmentAssembler } from '../../../client/whole-revisions.ts';
 import type { ClientStream } from '../../../wire/channel.ts';
-import { type RowsMessage, type WatchedRow, watchStoredRows } from './stored-rows.ts';
+import { type RowWatchResponse, type WatchedRow, storedRowsWatchMethod } from './stored-rows.ts';
 
 const allKeys = new Uint8Array(1);
 /** For how long a member of tsetcd may gather changes before it sends them, ms. */
 const memberGatherMs = 250;
 /** With `hasleader`, a member that knows no leader refuses the watch, since it would deliver nothing. */
-const metadata = { hasleader: 'true', [gatherMetadata]: String(memberGatherMs) };
+const metadata = { hasleader: 'true', [watchBatchDelayMetadataKey]: String(memberGatherMs) };
 /** How long a member may take to confirm the watch, ms. */
 const confirmMs = 10_000;
 /**
@@ -29,7 +29,7 @@ const confirmMs = 10_000;
 const quietMs = 1000;
 const silence: Status = { code: Code.Unavailable, message: 'the member gives no sign of life' };
 
-export interface RowsWatchOptions {
+export interface AllKeysRowWatchOptions {
   readonly connection: CallLayer;
   /** How long it may take to connect, ms. */
   readonly dialMs: number;
@@ -41,7 +41,7 @@ export interface RowsWatchOptions {
   take(rows: readonly WatchedRow[]): void;
 }
 
-export class RowsWatch {
+export class AllKeysRowWatch {
   /**
    * Resolves after `end`, or when the connection is lost. Rejects if no member confirms the watch,
    * if one cancels it, and with the error given to `end` or `fail`.
@@ -51,23 +51,23 @@ export class RowsWatch {
   isConfirmed = false;
   /** Why the connection of a confirmed watch was lost. */
   loss: EtcdError | undefined;
-  readonly #options: RowsWatchOptions;
+  readonly #options: AllKeysRowWatchOptions;
   readonly #timer: NodeJS.Timeout;
   #settle: (error: Error | undefined) => void = () => undefined;
-  #stream: ClientStream<WatchRequest, RowsMessage> | undefined;
-  #slot: Slot | undefined;
-  #isOver = false;
+  #stream: ClientStream<WatchRequest, RowWatchResponse> | undefined;
+  #slot: BalancerEndpoint | undefined;
+  #hasEnded = false;
   #quiet: NodeJS.Timeout | undefined;
   #hasNewToken = false;
-  readonly #whole = new WholeRevisions<WatchedRow>(({ main }) => main);
+  readonly #whole = new WatchFragmentAssembler<WatchedRow>(({ main }) => main);
 
-  constructor(options: RowsWatchOptions) {
+  constructor(options: AllKeysRowWatchOptions) {
     this.#options = options;
     this.ended = new Promise((resolve, reject) => {
       this.#settle = (error) => (error === undefined ? resolve() : reject(error));
     });
     const late: Status = { code: Code.Unavailable, message: `no member confirmed the watch within ${confirmMs / 1000} s` };
-    this.#timer = setTimeout(() => this.#lost(late), options.dialMs + confirmMs);
+    this.#timer = setTimeout(() => this.#onConnectionLost(late), options.dialMs + confirmMs);
     void this.#open();
   }
 
@@ -83,8 +83,8 @@ export class RowsWatch {
 
   /** Ends the watch. @param error  makes `ended` reject */
   end(error?: Error): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     clearTimeout(this.#timer);
     clearInterval(this.#quiet);
     this.#drop();
@@ -96,12 +96,12 @@ export class RowsWatch {
    * @param hangs  see `CallLayer.streamFailed`
    */
   fail(error?: Error, hangs = false): void {
-    if (!this.#isOver && this.#slot !== undefined) this.#options.connection.streamFailed(this.#slot, hangs);
+    if (!this.#hasEnded && this.#slot !== undefined) this.#options.connection.streamFailed(this.#slot, hangs);
     this.end(error);
   }
 
   /** Ends the watch when its member hangs, if another one can take its place. */
-  #leaveIfSilent(slot: Slot): void {
+  #failOverIfSilent(slot: BalancerEndpoint): void {
     clearInterval(this.#quiet);
     if (this.#options.connection.endpoints.length < 2) return;
     let { bytesRead } = slot.channel;
@@ -112,9 +112,9 @@ export class RowsWatch {
       // Without a connection there is no number, and the stream ends by itself.
       if (isAsked || bytesRead === undefined || bytesRead !== before) return;
       isAsked = true;
-      void isAlive(slot).then((alive) => {
+      void probeEndpointLiveness(slot).then((alive) => {
         isAsked = false;
-        if (!alive && !this.#isOver && this.#slot === slot) this.#lost(silence, true);
+        if (!alive && !this.#hasEnded && this.#slot === slot) this.#onConnectionLost(silence, true);
       });
     }, quietMs);
   }
@@ -131,20 +131,20 @@ export class RowsWatch {
   async #open(): Promise<void> {
     const { connection, from, isDivided } = this.#options;
     try {
-      const { stream, slot } = await connection.stream(watchStoredRows, { metadata });
-      if (this.#isOver) return stream.cancel();
+      const { stream, slot } = await connection.stream(storedRowsWatchMethod, { metadata });
+      if (this.#hasEnded) return stream.cancel();
       [this.#stream, this.#slot] = [stream, slot];
       stream.onMessage = (message) => this.#receive(message);
-      stream.onEnd = (status) => this.#lost(status);
-      this.#leaveIfSilent(slot);
+      stream.onEnd = (status) => this.#onConnectionLost(status);
+      this.#failOverIfSilent(slot);
       stream.send({ createRequest: { key: allKeys, rangeEnd: allKeys, startRevision: from, fragment: isDivided } });
     } catch (error) {
       this.end(error as Error);
     }
   }
 
-  #lost(status: Status, hangs = false): void {
-    if (isStaleToken(reasonOf(status)) && this.#login()) return;
+  #onConnectionLost(status: Status, hangs = false): void {
+    if (isStaleToken(etcdErrorName(status)) && this.#login()) return;
     const error = new EtcdError(new RpcError(status), this.endpoint);
     if (this.isConfirmed) this.loss = error;
     this.fail(this.isConfirmed ? undefined : error, hangs);
@@ -159,9 +159,9 @@ export class RowsWatch {
     return true;
   }
 
-  #receive({ canceled, cancelReason, compactRevision, created, fragment, rows }: RowsMessage): void {
+  #receive({ canceled, cancelReason, compactRevision, created, fragment, rows }: RowWatchResponse): void {
     if (canceled) {
-      if (created && isStaleReason(cancelReason) && this.#login()) return;
+      if (created && isStaleTokenCancelReason(cancelReason) && this.#login()) return;
       return this.end(new WatchCanceledError(cancelReason || 'the member canceled the watch', compactRevision));
     }
     if (created) {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../../base/disk.ts';
 
-export class Scratch {
+export class SegmentScratchFile {
   readonly #file: DiskFile;
   #used = 0;
 
@@ -30,7 +30,7 @@ export class Scratch {
       const part = into.subarray(0, Math.max(0, size - at));
       return part.length === 0 ? 0 : this.#file.read(part, from + at);
     };
-    return { path, size: () => size, read, write: no, truncate: no, allocate: no, sync: no, lock: no, close: () => undefined };
+    return { path, size: () => size, read, write: throwUnsupported, truncate: throwUnsupported, allocate: throwUnsupported, sync: throwUnsupported, lock: throwUnsupported, close: () => undefined };
   }
 
   close(): void {
@@ -38,11 +38,11 @@ export class Scratch {
   }
 }
 
-function no(): never {
+function throwUnsupported(): never {
   throw new TypeError('a stored piece is only read');
 }
 
-export function wholeFile(file: DiskFile): Buffer {
+export function readWholeDiskFile(file: DiskFile): Buffer {
   const bytes = Buffer.allocUnsafe(file.size());
   for (let at = 0; at < bytes.length;) {
     const n = file.read(bytes.subarray(at), at);

@@ -1,25 +1,25 @@
 /** Finds reasons why the restored state may not be exactly the one that the user wants. */
-import { type Entry, readCatalogue } from '../catalogue.ts';
-import type { Place, Stored } from '../place.ts';
-import { lastPiece, linesIn } from './line.ts';
-import { lineFile, type LineState } from './line-state.ts';
-import type { Changes } from './past.ts';
-import type { PieceName } from './piece.ts';
-import { nameStepMs, revisionOf, wayFrom } from './reach.ts';
+import { type Manifest, readBackupCatalog } from '../catalogue.ts';
+import type { BackupStorage, StorageFileInfo } from '../place.ts';
+import { lastChangeSegment, groupSegmentsByChain } from './line.ts';
+import { chainStateFileName, type BackupChainState } from './line-state.ts';
+import type { BackupChangeLog } from './past.ts';
+import type { ParsedSegmentName } from './piece.ts';
+import { segmentNameResolutionMs, backupRevision, segmentsAfter } from './reach.ts';
 
 /**
  * Compares the clocks of all machines that recorded the changes. Returns messages if they disagree
  * about what had been changed by the chosen time.
  */
-export function clockDoubts(entry: Entry, files: readonly Stored[], changes: Changes, atMs: number): string[] {
+export function clockSkewWarnings(entry: Manifest, files: readonly StorageFileInfo[], changes: BackupChangeLog, atMs: number): string[] {
   const { revision, doubtfulFrom = Infinity } = changes;
-  const base = revisionOf(entry);
-  const pieces = linesIn(files).get(entry.line ?? '') ?? [];
-  const way = new Set(wayFrom(entry, pieces, changes.inexact));
+  const base = backupRevision(entry);
+  const pieces = groupSegmentsByChain(files).get(entry.line ?? '') ?? [];
+  const way = new Set(segmentsAfter(entry, pieces, changes.inexact));
   const nowMs = Date.now();
   const others = pieces.filter((piece) => !way.has(piece) && !changes.inexact.has(piece.name) && piece.timeMs <= nowMs);
   const from = Math.min(doubtfulFrom, others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from ?? Infinity);
-  const isLeftOut = ({ to, timeMs }: PieceName): boolean => to > revision && timeMs > entry.timeMs && timeMs + nameStepMs <= atMs;
+  const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean => to > revision && timeMs > entry.timeMs && timeMs + segmentNameResolutionMs <= atMs;
   const to = others.findLast(isLeftOut)?.to;
   // Another backup may lead to a revision before this one.
   const flags = (last: number): string => `${last < base ? '' : `--backup=${entry.name} `}--revision=${last}`;
@@ -36,26 +36,26 @@ export function clockDoubts(entry: Entry, files: readonly Stored[], changes: Cha
  * when somebody copies a place while a run writes to it, or copies only the backups.
  * @param state  undefined if the place has neither the file of the line nor any piece
  */
-export async function missingEnd(
-  place: Place,
-  listed: readonly Stored[],
+export async function warnOfMissingChainEnd(
+  place: BackupStorage,
+  listed: readonly StorageFileInfo[],
   line: string,
-  state: LineState | undefined,
+  state: BackupChainState | undefined,
 ): Promise<string | undefined> {
   if (state === undefined)
-    return `the changes of a continuous backup (${lineFile(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
+    return `the changes of a continuous backup (${chainStateFileName(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
   const { revision } = state;
-  const lastIn = (files: readonly Stored[]): number => lastPiece(linesIn(files).get(line) ?? [])?.to ?? 0;
+  const lastIn = (files: readonly StorageFileInfo[]): number => lastChangeSegment(groupSegmentsByChain(files).get(line) ?? [])?.to ?? 0;
   if (lastIn(listed) >= revision) return undefined;
   // List the files again, since a run may have written more before it updated the state.
   const files = await place.list();
-  const bases = (await readCatalogue(place, files)).entries.filter((e) => e.line === line).map(revisionOf);
+  const bases = (await readBackupCatalog(place, files)).entries.filter((e) => e.line === line).map(backupRevision);
   const last = Math.max(lastIn(files), ...bases);
   if (last >= revision) return undefined;
   return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${place.name}: it was not copied completely, or somebody removed them`;
 }
 
 /** Says since when and why a continuous backup gets no changes. Undefined if it does. */
-export function stallText({ fault, timeMs, revision }: LineState): string | undefined {
+export function describeRecorderStall({ fault, timeMs, revision }: BackupChainState): string | undefined {
   return fault && `the continuous backup has had no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`;
 }

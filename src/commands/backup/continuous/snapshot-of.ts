@@ -4,17 +4,17 @@
  */
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
-import { partsOf } from '../../../server/offline/snapshot-file.ts';
+import { readSnapshotFileLayout } from '../../../server/offline/snapshot-file.ts';
 import { BoltReader } from '../../../store/bbolt/bolt-reader.ts';
 import { BoltSnapshot } from '../../../store/bbolt/bolt-snapshot.ts';
 import { BoltStore, type StoreContent } from '../../../store/bbolt/bolt-store.ts';
-import { type BackupFile, contentOf } from '../difference/backup-file.ts';
+import { type DecryptedBackup, mergeBackupContent } from '../difference/backup-file.ts';
 
 /** Opens a backup as a store. */
-export const snapshotIn = (file: BackupFile): StoreContent =>
-  contentOf(file, new BoltStore(new BoltReader(file, { bytes: partsOf(file).databaseBytes })));
+export const openSnapshotAsStore = (file: DecryptedBackup): StoreContent =>
+  mergeBackupContent(file, new BoltStore(new BoltReader(file, { bytes: readSnapshotFileLayout(file).databaseBytes })));
 
-export async function writeSnapshot(content: StoreContent, clock: Clock, write: (bytes: Uint8Array) => void): Promise<void> {
+export async function writeStoreAsSnapshot(content: StoreContent, clock: Clock, write: (bytes: Uint8Array) => void): Promise<void> {
   const view = { rows: () => content.rows(), entries: content.entries.bind(content), release: () => undefined };
   const snapshot = new BoltSnapshot({ view, clock });
   const hash = createHash('sha256');

@@ -1,11 +1,11 @@
 /** Finds the periods in which every moment can be restored: a backup and all changes after it. */
-import type { Entry } from '../catalogue.ts';
-import type { Place, Stored } from '../place.ts';
+import type { Manifest } from '../catalogue.ts';
+import type { BackupStorage, StorageFileInfo } from '../place.ts';
 import { RestoreGraph } from '../restore-planner.ts';
-import { readStates } from './line.ts';
-import { revisionOf } from './reach.ts';
+import { readChainStates } from './line.ts';
+import { backupRevision } from './reach.ts';
 
-export interface Span {
+export interface RecoveryWindow {
   readonly clusterId: string;
   readonly line: string;
   /** First and last revision, both included, and their times. */
@@ -19,20 +19,20 @@ export interface Span {
 }
 
 /** Sorted from oldest to newest. @param entries  entries of the catalogue */
-export async function spansIn(place: Place, files: readonly Stored[], entries: readonly Entry[]): Promise<Span[]> {
+export async function findRecoveryWindows(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): Promise<RecoveryWindow[]> {
   const graph = new RestoreGraph(entries, files);
-  const states = await readStates(place, files);
+  const states = await readChainStates(place, files);
   const spans = graph.chains.flatMap((chain) => {
     const state = states.get(chain.id);
     if (state === undefined) return [];
-    return graph.windows(chain).map(({ base, revision: to, timeMs }): Span => {
+    return graph.windows(chain).map(({ base, revision: to, timeMs }): RecoveryWindow => {
       const { fault, timeMs: endMs } = to === state.revision ? state : { fault: undefined, timeMs };
       const until = new Date(Math.max(base.timeMs, endMs)).toISOString();
-      return { clusterId: base.clusterId, line: chain.id, from: revisionOf(base), to, since: base.time, until, ...(fault && { fault }) };
+      return { clusterId: base.clusterId, line: chain.id, from: backupRevision(base), to, since: base.time, until, ...(fault && { fault }) };
     });
   });
   return spans.sort((a, b) => (a.since < b.since ? -1 : 1));
 }
 
-export const spanText = ({ clusterId, from, to, since, until, fault }: Span): string =>
+export const formatRecoveryWindow = ({ clusterId, from, to, since, until, fault }: RecoveryWindow): string =>
   `any moment from ${since} (revision ${from}) to ${until} (revision ${to}), cluster ${clusterId}${fault === undefined ? '' : `; ${fault}`}`;

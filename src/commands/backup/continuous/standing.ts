@@ -1,18 +1,18 @@
 /** Until when a line has all changes, and why newer ones do not arrive. */
 import type { Clock } from '../../../base/clock.ts';
-import type { Tail } from './tail.ts';
+import type { ChainTailChecksums } from './tail.ts';
 
 /** What changes need to arrive: a cluster that answers, and a watch. */
-export type Failing = 'cluster' | 'watch';
+export type RecorderFaultSource = 'cluster' | 'watch';
 
 /** If a time is this much later than now, the clock was set back since, ms. */
-const setBackMs = 60_000;
+const clockSetBackMs = 60_000;
 
 /** After this time without an answer that shows the line to be complete, it counts as behind, ms. */
-const behindMs = 10_000;
+const lagThresholdMs = 10_000;
 
-export class Standing {
-  readonly #tail: Tail;
+export class ReplicationLag {
+  readonly #tail: ChainTailChecksums;
   readonly #clock: Clock;
   #coveredMs: number;
   #beatMs: number;
@@ -25,10 +25,10 @@ export class Standing {
   #fault: string | undefined;
   #failedMs = 0;
   /** What has failed since changes last arrived. */
-  readonly #failed = new Set<Failing>();
+  readonly #failed = new Set<RecorderFaultSource>();
 
   /** @param coveredMs  the line has all changes until this time */
-  constructor(tail: Tail, coveredMs: number, clock: Clock) {
+  constructor(tail: ChainTailChecksums, coveredMs: number, clock: Clock) {
     this.#tail = tail;
     this.#clock = clock;
     this.#beatMs = clock.wall();
@@ -40,7 +40,7 @@ export class Standing {
     // While changes are made all the time, the line is never at the cluster's revision. So the
     // earlier answer counts until its revision has arrived.
     const { coveredMs } = this;
-    if ((coveredMs < atMs || coveredMs > atMs + setBackMs) && this.#ahead === undefined) this.#ahead = { revision, atMs };
+    if ((coveredMs < atMs || coveredMs > atMs + clockSetBackMs) && this.#ahead === undefined) this.#ahead = { revision, atMs };
   }
 
   /** Until this time, the line has all changes. */
@@ -59,25 +59,25 @@ export class Standing {
    *
    * @param last  the last one that arrives
    */
-  lateUpTo(last: number): number {
+  lastLateRevision(last: number): number {
     this.beat();
     if (this.#hasSlept) return last;
     const nowMs = this.#clock.wall();
-    if (nowMs - Math.max(this.coveredMs, this.#refusedMs) <= behindMs) return 0;
+    if (nowMs - Math.max(this.coveredMs, this.#refusedMs) <= lagThresholdMs) return 0;
     const ahead = this.#ahead;
     // Later changes were made after the answer.
-    return ahead === undefined || nowMs - ahead.atMs > behindMs ? last : ahead.revision;
+    return ahead === undefined || nowMs - ahead.atMs > lagThresholdMs ? last : ahead.revision;
   }
 
   /** Call this every second. */
   beat(): void {
     const nowMs = this.#clock.wall();
-    this.#hasSlept ||= nowMs - this.#beatMs > behindMs;
+    this.#hasSlept ||= nowMs - this.#beatMs > lagThresholdMs;
     this.#beatMs = nowMs;
   }
 
   /** Call this when the cluster has answered: changes no longer wait in the connection. */
-  awake(): void {
+  markResponsive(): void {
     this.#hasSlept = false;
   }
 
@@ -92,7 +92,7 @@ export class Standing {
   }
 
   /** Records a failure. @returns whether it is the first one of its kind since changes arrived */
-  fails(what: Failing, fault: string): boolean {
+  fails(what: RecorderFaultSource, fault: string): boolean {
     this.#fault = fault;
     this.#failedMs = this.#clock.wall();
     const isFirst = !this.#failed.has(what);
@@ -105,7 +105,7 @@ export class Standing {
    * @param isOpen  whether there is a watch, which quiet clusters do not show otherwise
    * @returns whether there was a fault, and it has ended
    */
-  recovers(isOpen: boolean): boolean {
+  tryClearFault(isOpen: boolean): boolean {
     this.#failedMs = Math.min(this.#failedMs, this.#clock.wall());
     if (this.#fault === undefined || !isOpen || this.coveredMs <= this.#failedMs) return false;
     this.#fault = undefined;

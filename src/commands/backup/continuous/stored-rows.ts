@@ -5,7 +5,7 @@
 import { type WatchRequest, WatchResponse } from '../../../api/gen/etcdserverpb.ts';
 import { type MethodDef, Watch } from '../../../api/gen/methods.ts';
 import { Event_EventType } from '../../../api/gen/mvccpb.ts';
-import { DecodeError, Reader } from '../../../api/proto-io.ts';
+import { ProtoDecodeError, ProtoReader } from '../../../api/proto-io.ts';
 import type { ChangedRow } from './records.ts';
 
 export interface WatchedRow extends ChangedRow {
@@ -16,25 +16,25 @@ export interface WatchedRow extends ChangedRow {
 }
 
 /** A message of the server. Of its header only the revision is read, and `events` stays empty. */
-export interface RowsMessage extends WatchResponse {
+export interface RowWatchResponse extends WatchResponse {
   readonly rows: WatchedRow[];
 }
 
 const noEvents: WatchResponse['events'] = [];
 
-const response: MethodDef<WatchRequest, RowsMessage>['response'] = {
+const response: MethodDef<WatchRequest, RowWatchResponse>['response'] = {
   ...WatchResponse,
   create: () => message([]),
   decode: (body) => {
-    const row = onlyRowIn(body);
-    if (row === undefined) return messageIn(new Reader(body), body.length);
+    const row = decodeSinglePutResponse(body);
+    if (row === undefined) return decodeRowsResponse(new ProtoReader(body), body.length);
     return message([row]);
   },
-  read: messageIn,
+  read: decodeRowsResponse,
 };
 
 /** V8 handles copies of an object's fields much more slowly than this. */
-function message(rows: WatchedRow[]): RowsMessage {
+function message(rows: WatchedRow[]): RowWatchResponse {
   return {
     header: undefined,
     watchId: 0,
@@ -48,10 +48,10 @@ function message(rows: WatchedRow[]): RowsMessage {
   };
 }
 
-export const watchStoredRows: MethodDef<WatchRequest, RowsMessage> = { ...Watch.watch, response };
+export const storedRowsWatchMethod: MethodDef<WatchRequest, RowWatchResponse> = { ...Watch.watch, response };
 
 /** Reads the usual message of an etcd: one written key. Returns undefined for all others. */
-function onlyRowIn(b: Uint8Array): WatchedRow | undefined {
+function decodeSinglePutResponse(b: Uint8Array): WatchedRow | undefined {
   // The header, of which nothing is needed, and the id of the watch, which is 0.
   let at = b[0] === 10 && (b[1] as number) < 128 ? 2 + (b[1] as number) : 0;
   if (b[at++] !== 90) return undefined;
@@ -59,7 +59,7 @@ function onlyRowIn(b: Uint8Array): WatchedRow | undefined {
   let scale = 1;
   for (; (b[at] as number) > 127; scale *= 128) length += ((b[at++] as number) - 128) * scale;
   length += (b[at++] as number) * scale;
-  return at + length === b.length ? writtenRow(b, at, b.length) : undefined;
+  return at + length === b.length ? decodePlainPutEvent(b, at, b.length) : undefined;
 }
 
 /**
@@ -67,7 +67,7 @@ function onlyRowIn(b: Uint8Array): WatchedRow | undefined {
  * numbers. Returns undefined for all others. Half a backup's changes arrive before V8 has optimised
  * many small functions, so this is a single one.
  */
-function writtenRow(b: Uint8Array, begin: number, end: number): WatchedRow | undefined {
+function decodePlainPutEvent(b: Uint8Array, begin: number, end: number): WatchedRow | undefined {
   let at = begin;
   // An event without a type: the key was written.
   if (b[at++] !== 18) return undefined;
@@ -97,11 +97,11 @@ function writtenRow(b: Uint8Array, begin: number, end: number): WatchedRow | und
 }
 
 /** Fields by their tags: number × 8 + wire type (`proto/rpc.proto`, `proto/kv.proto`). */
-function messageIn(r: Reader, end: number): RowsMessage {
+function decodeRowsResponse(r: ProtoReader, end: number): RowWatchResponse {
   const m = response.create();
   while (r.pos < end) {
     const tag = r.varint32();
-    if (tag === 90) m.rows.push(eventIn(r, r.messageEnd()));
+    if (tag === 90) m.rows.push(decodeEventRow(r, r.messageEnd()));
     else if (tag === 10) r.pos = r.messageEnd();
     else if (tag === 16) m.watchId = r.int64();
     else if (tag === 24) m.created = r.bool();
@@ -111,11 +111,11 @@ function messageIn(r: Reader, end: number): RowsMessage {
     else if (tag === 56) m.fragment = r.bool();
     else r.skip(tag);
   }
-  return atEnd(m, r, end);
+  return checkAtEnd(m, r, end);
 }
 
-function eventIn(r: Reader, end: number): WatchedRow {
-  const written = writtenRow(r.buf, r.pos, end);
+function decodeEventRow(r: ProtoReader, end: number): WatchedRow {
+  const written = decodePlainPutEvent(r.buf, r.pos, end);
   if (written !== undefined) {
     r.pos = end;
     return written;
@@ -135,15 +135,15 @@ function eventIn(r: Reader, end: number): WatchedRow {
         else if (field === 48) lease = r.bigInt64();
         else r.skip(field);
       }
-      if (r.pos !== to) throw new DecodeError('field runs past the end of its message');
+      if (r.pos !== to) throw new ProtoDecodeError('field runs past the end of its message');
     } else r.skip(tag);
   }
   const tombstone = type === Event_EventType.DELETE;
   // The store keeps only the key of a deletion.
-  return atEnd({ tombstone, value: tombstone ? r.buf.subarray(keyFrom, keyTo) : r.buf.subarray(from, to), main, lease }, r, end);
+  return checkAtEnd({ tombstone, value: tombstone ? r.buf.subarray(keyFrom, keyTo) : r.buf.subarray(from, to), main, lease }, r, end);
 }
 
-function atEnd<T>(message: T, r: Reader, end: number): T {
-  if (r.pos !== end) throw new DecodeError('field runs past the end of its message');
+function checkAtEnd<T>(message: T, r: ProtoReader, end: number): T {
+  if (r.pos !== end) throw new ProtoDecodeError('field runs past the end of its message');
   return message;
 }

@@ -10,20 +10,20 @@ import type { ChangedRow } from './records.ts';
  * Must not be too small: if a client regularly writes the same value to the same key, many
  * revisions differ only in the key's version.
  */
-export const tailMax = 64;
-const openDigits = 8;
+export const tailChecksumsMax = 64;
+const plainChecksumDigits = 8;
 /**
  * If the pieces are encrypted, only eight bits of each checksum are stored, so that nobody can use
  * them to test guesses of a value.
  */
-const sealedDigits = 2;
+const encryptedChecksumDigits = 2;
 /**
  * The checksum of a smaller revision is computed when it is asked for, since few ever are. The rows
  * stay in memory until then.
  */
 const rowBytesKept = 4096;
 
-function sumOf(rows: readonly ChangedRow[]): number {
+function computeChecksum(rows: readonly ChangedRow[]): number {
   let sum = rows.length;
   for (const { tombstone, value } of rows) sum = crc32c(sum + Number(tombstone), value);
   return sum;
@@ -33,21 +33,21 @@ function sumOf(rows: readonly ChangedRow[]): number {
  * A checksum, or the small rows from which it is computed when needed. Checksums read from a place
  * are text, and may be shortened.
  */
-type Sum = number | string | readonly ChangedRow[];
+type LazyChecksum = number | string | readonly ChangedRow[];
 
-function textOf(sum: Sum): string {
+function formatChecksum(sum: LazyChecksum): string {
   if (typeof sum === 'string') return sum;
-  return (typeof sum === 'number' ? sum : sumOf(sum)).toString(16).padStart(openDigits, '0');
+  return (typeof sum === 'number' ? sum : computeChecksum(sum)).toString(16).padStart(plainChecksumDigits, '0');
 }
 
-export class Tail {
+export class ChainTailChecksums {
   /** The newest revision. For a new line, the revision before its first change. */
   #last: number;
   /**
    * Checksums of consecutive revisions; the last one is that of the newest revision. Up to twice as
    * many as are used: to remove the oldest one each time would move all others.
    */
-  #sums: Sum[];
+  #sums: LazyChecksum[];
 
   constructor(last: number, sums: readonly string[] = []) {
     this.#last = last;
@@ -60,7 +60,7 @@ export class Tail {
 
   /** The oldest revision with a known checksum; if there are none, the newest revision. */
   get first(): number {
-    return this.#sums.length === 0 ? this.#last : this.#last - Math.min(this.#sums.length, tailMax) + 1;
+    return this.#sums.length === 0 ? this.#last : this.#last - Math.min(this.#sums.length, tailChecksumsMax) + 1;
   }
 
   /** Adds the next revision. */
@@ -68,21 +68,21 @@ export class Tail {
     this.#last++;
     let bytes = 0;
     for (const { value } of rows) bytes += value.length;
-    this.#sums.push(bytes > rowBytesKept ? sumOf(rows) : rows);
-    if (this.#sums.length >= 2 * tailMax) this.#sums = this.#sums.slice(-tailMax);
+    this.#sums.push(bytes > rowBytesKept ? computeChecksum(rows) : rows);
+    if (this.#sums.length >= 2 * tailChecksumsMax) this.#sums = this.#sums.slice(-tailChecksumsMax);
   }
 
   /**
    * Whether a revision has the same content as before. Returns true if the revision is too old to
    * compare.
    */
-  agrees(main: number, rows: readonly ChangedRow[]): boolean {
+  matchesRevision(main: number, rows: readonly ChangedRow[]): boolean {
     const known = main < this.first ? undefined : this.#sums.at(main - this.#last - 1);
-    return known === undefined || textOf(rows).startsWith(textOf(known));
+    return known === undefined || formatChecksum(rows).startsWith(formatChecksum(known));
   }
 
   sums(sealed: boolean): string[] {
-    const texts = this.#sums.slice(-tailMax).map(textOf);
-    return sealed ? texts.map((sum) => sum.slice(0, sealedDigits)) : texts;
+    const texts = this.#sums.slice(-tailChecksumsMax).map(formatChecksum);
+    return sealed ? texts.map((sum) => sum.slice(0, encryptedChecksumDigits)) : texts;
   }
 }

@@ -7,7 +7,7 @@
  * before it, and of its number in the transaction; all compressed (RFC 1951).
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import { Reader } from '../../../api/proto-io.ts';
+import { ProtoReader } from '../../../api/proto-io.ts';
 import { writeVarint } from '../../../base/varint.ts';
 import { BackupError } from '../backup-error.ts';
 
@@ -17,10 +17,10 @@ const subFactor = 2 ** subBits;
 const lowFactor = 2 ** 12;
 const mainMax = 2 ** 44 - 1;
 /** 512 MiB of memory. A store with more keys gets whole backups only. */
-export const keptRowsMax = 2 ** 26;
-const rowsAtFirst = 1024;
+export const retainedRowsMax = 2 ** 26;
+const initialCapacity = 1024;
 /** Compression level: low, since the rows are compressed while members serve. */
-const level = 1;
+const compressionLevel = 1;
 const packedBytes = 1024 * 1024;
 const bytesMax = 2 ** 30;
 const rowBytesMax = 10;
@@ -28,13 +28,13 @@ const rowBytesMax = 10;
 const bitsPerRowMax = 64;
 const bitsMax = 2 ** 31;
 
-type TakeRow = (main: number, sub: number) => void;
+type RowCallback = (main: number, sub: number) => void;
 
 /** There are too many rows, or their revisions are too high: only a whole backup is possible. */
-export class TooManyRows extends Error {}
+export class TooManyRetainedRowsError extends Error {}
 
-export class KeptRows {
-  #rows = new BigUint64Array(rowsAtFirst);
+export class RetainedRowSet {
+  #rows = new BigUint64Array(initialCapacity);
   #halves = new Uint32Array(this.#rows.buffer);
   #count = 0;
   #mainMax = 0;
@@ -44,15 +44,15 @@ export class KeptRows {
     return this.#count;
   }
 
-  /** @param bytes  pairs of varints: main revision, number in the transaction. @throws TooManyRows */
+  /** @param bytes  pairs of varints: main revision, number in the transaction. @throws TooManyRetainedRowsError */
   add(bytes: Uint8Array): void {
-    const reader = new Reader(bytes);
-    while (!isAtEnd(reader)) this.addRow(nextIn(reader), nextIn(reader));
+    const reader = new ProtoReader(bytes);
+    while (!isAtEnd(reader)) this.addRow(readNextVarint(reader), readNextVarint(reader));
   }
 
-  /** @throws TooManyRows */
+  /** @throws TooManyRetainedRowsError */
   addRow(main: number, sub: number): void {
-    if (main > mainMax || sub >= subFactor || this.#count === keptRowsMax) throw new TooManyRows();
+    if (main > mainMax || sub >= subFactor || this.#count === retainedRowsMax) throw new TooManyRetainedRowsError();
     if (this.#count === this.#rows.length) this.#grow();
     this.#halves[2 * this.#count] = (main % lowFactor) * subFactor + sub;
     this.#halves[2 * this.#count + 1] = Math.floor(main / lowFactor);
@@ -85,16 +85,16 @@ export class KeptRows {
     const bits = (this.#mainMax + 1) * (this.#subMax + 1);
     if (bits <= Math.min(bitsMax, this.#count * bitsPerRowMax)) this.#eachByBits(bits, take);
     else this.#eachSorted(take);
-    return deflateRawSync(Buffer.concat([...parts, part.subarray(0, at)]), { level, chunkSize: packedBytes });
+    return deflateRawSync(Buffer.concat([...parts, part.subarray(0, at)]), { level: compressionLevel, chunkSize: packedBytes });
   }
 
-  #eachSorted(take: TakeRow): void {
+  #eachSorted(take: RowCallback): void {
     this.#rows.subarray(0, this.#count).sort();
     for (let i = 0; i < this.#count; i++) take(this.#mainAt(i), this.#subAt(i));
   }
 
   /** Orders the rows by setting one bit for each, in a fifth of the time of a sort. */
-  #eachByBits(bits: number, take: TakeRow): void {
+  #eachByBits(bits: number, take: RowCallback): void {
     const subs = this.#subMax + 1;
     const words = new Int32Array(Math.ceil(bits / 32));
     for (let i = 0; i < this.#count; i++) {
@@ -119,8 +119,8 @@ export class KeptRows {
 }
 
 /** Reads packed rows in order. */
-export class KeptRowReader {
-  readonly #reader: Reader;
+export class RetainedRowReader {
+  readonly #reader: ProtoReader;
   /** The next row; main is Infinity at the end. */
   main = 0;
   sub = 0;
@@ -128,7 +128,7 @@ export class KeptRowReader {
   /** @throws BackupError */
   constructor(packed: Uint8Array, name: string) {
     try {
-      this.#reader = new Reader(inflateRawSync(packed, { maxOutputLength: bytesMax }));
+      this.#reader = new ProtoReader(inflateRawSync(packed, { maxOutputLength: bytesMax }));
     } catch (error) {
       throw new BackupError(`${name} cannot be unpacked`, undefined, { cause: error });
     }
@@ -138,16 +138,16 @@ export class KeptRowReader {
   next(): void {
     if (isAtEnd(this.#reader)) this.main = Infinity;
     else {
-      this.main += nextIn(this.#reader);
-      this.sub = nextIn(this.#reader);
+      this.main += readNextVarint(this.#reader);
+      this.sub = readNextVarint(this.#reader);
     }
   }
 }
 
-const isAtEnd = ({ pos, buf }: Reader): boolean => pos >= buf.length;
+const isAtEnd = ({ pos, buf }: ProtoReader): boolean => pos >= buf.length;
 
 /** @throws BackupError */
-function nextIn(reader: Reader): number {
+function readNextVarint(reader: ProtoReader): number {
   try {
     return reader.uint64();
   } catch (error) {

@@ -2,10 +2,10 @@
 import { Backup } from '../../../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../../../api/status.ts';
 import type { Client } from '../../../client/client.ts';
-import type { Invocation } from '../../cli/invocation.ts';
-import { receiveSnapshot } from '../../cluster/snapshot-stream.ts';
-import { differenceHead, type WholeBackup } from './difference.ts';
-import { KeptRows, TooManyRows } from './kept-rows.ts';
+import type { CommandInvocation } from '../../cli/invocation.ts';
+import { receiveSnapshotStream } from '../../cluster/snapshot-stream.ts';
+import { encodeDifferentialHeader, type FullBackupRef } from './difference.ts';
+import { RetainedRowSet, TooManyRetainedRowsError } from './kept-rows.ts';
 
 /** A compaction makes the member begin anew. After this many, take a whole backup. */
 const attemptsMax = 3;
@@ -15,18 +15,18 @@ const attemptsMax = 3;
  * older tsetcd, for example; nothing was written then
  * @throws RpcError, CommandError if the connection breaks in the middle
  */
-export async function takeDifference(
-  inv: Invocation,
+export async function takeDifferentialBackup(
+  inv: CommandInvocation,
   client: Client,
-  { since, write, stop }: { readonly since: WholeBackup; readonly write: (bytes: Uint8Array) => void; readonly stop: AbortSignal },
+  { since, write, stop }: { readonly since: FullBackupRef; readonly write: (bytes: Uint8Array) => void; readonly stop: AbortSignal },
 ): Promise<boolean> {
   // An empty store is at revision 1, without a row.
   const revision = Math.max(1, since.revision);
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
-    const kept = new KeptRows();
+    const kept = new RetainedRowSet();
     let hasBegun = false;
     try {
-      await receiveSnapshot(
+      await receiveSnapshotStream(
         inv,
         client,
         Backup.changes,
@@ -35,7 +35,7 @@ export async function takeDifference(
           take: (m) => {
             kept.add(m.kept);
             if (m.blob.length === 0) return;
-            if (!hasBegun) write(differenceHead(since, m.compacted, kept));
+            if (!hasBegun) write(encodeDifferentialHeader(since, m.compacted, kept));
             hasBegun = true;
             write(m.blob);
           },
@@ -44,7 +44,7 @@ export async function takeDifference(
       );
       return true;
     } catch (error) {
-      if (hasBegun || !(error instanceof RpcError || error instanceof TooManyRows)) throw error;
+      if (hasBegun || !(error instanceof RpcError || error instanceof TooManyRetainedRowsError)) throw error;
       if (!(error instanceof RpcError) || error.code !== Code.Aborted) return false;
     }
   }

@@ -2,21 +2,21 @@
  * Common code for the rules of `doctor`: the facts sorted by member, and the commands for remedies.
  */
 import type { Member, StatusResponse } from '../../../api/gen/etcdserverpb.ts';
-import type { MemberLine } from '../../../client/cluster-health.ts';
+import type { MemberOverview } from '../../../client/cluster-health.ts';
 import { parseEndpoint } from '../../../client/options.ts';
-import { printable, toBytes } from '../../text/quote.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../text/quote.ts';
 import type { MemberPresence } from '../../../client/presence.ts';
-import { addressOf, type Visit } from '../../../client/visit.ts';
-import { type ClusterHealth, healthOf } from '../../../client/who-is-there.ts';
-import type { Facts } from './facts.ts';
-import { laterOf } from './pace.ts';
-import { remedyLine } from './remedy-line.ts';
+import { canonicalEndpointAddress, type EndpointProbe } from '../../../client/visit.ts';
+import { type ClusterHealth, computeClusterHealth } from '../../../client/who-is-there.ts';
+import type { DoctorFacts } from './facts.ts';
+import { probesWithLatestMetrics } from './pace.ts';
+import { formatRemedyCommand } from './remedy-line.ts';
 
-export type Severity = 'warning' | 'critical';
+export type FindingSeverity = 'warning' | 'critical';
 
-export interface Finding {
+export interface DoctorFinding {
   readonly id: string;
-  readonly severity: Severity;
+  readonly severity: FindingSeverity;
   /** The member's id, hexadecimal. */
   readonly member?: string | undefined;
   readonly endpoint?: string | undefined;
@@ -25,45 +25,45 @@ export interface Finding {
 }
 
 /** A member that answered, and its endpoint. */
-export interface Met {
+export interface RespondingMember {
   readonly id: bigint;
   readonly name: string;
-  readonly visit: Visit;
+  readonly visit: EndpointProbe;
   readonly status: StatusResponse;
 }
 
-export class Case {
-  readonly facts: Facts;
-  readonly met: readonly Met[];
+export class RuleContext {
+  readonly facts: DoctorFacts;
+  readonly met: readonly RespondingMember[];
   readonly health: ClusterHealth;
   readonly revision: number;
   readonly #program: string;
 
-  constructor(facts: Facts, program: string) {
+  constructor(facts: DoctorFacts, program: string) {
     this.facts = facts;
     this.#program = program;
-    const met = new Map<bigint, Met>();
+    const met = new Map<bigint, RespondingMember>();
     for (const visit of facts.visits) {
       const id = visit.status?.header?.memberId;
       if (id !== undefined && visit.status !== undefined && !met.has(id))
         met.set(id, { id, name: this.nameOf(id), visit, status: visit.status });
     }
     this.met = [...met.values()];
-    const members = facts.members ?? this.met.map(({ id, status, visit }) => memberOf(id, status, visit));
-    this.health = healthOf(members, facts.visits, facts.knocks ?? [], laterOf(facts.visits, facts.paces ?? []));
+    const members = facts.members ?? this.met.map(({ id, status, visit }) => memberFromStatus(id, status, visit));
+    this.health = computeClusterHealth(members, facts.visits, facts.knocks ?? [], probesWithLatestMetrics(facts.visits, facts.paces ?? []));
     this.revision = Math.max(0, ...this.met.map(({ status }) => status.header?.revision ?? 0));
   }
 
   nameOf(id: bigint): string {
     const name = this.facts.members?.find((m) => m.ID === id)?.name ?? '';
-    return name === '' ? `member ${id.toString(16)}` : printable(toBytes(name));
+    return name === '' ? `member ${id.toString(16)}` : quoteIfUnprintable(argumentToBytes(name));
   }
 
   presenceOf(id: bigint): MemberPresence | undefined {
     return this.health.members.find((m) => m.id === id);
   }
 
-  isHere(id: bigint): boolean {
+  isPresent(id: bigint): boolean {
     return this.met.some((m) => m.id === id);
   }
 
@@ -75,14 +75,14 @@ export class Case {
    * The members that advertise a visited endpoint; several, if it is that of a load balancer, or
    * etcd's default.
    */
-  ownersOf({ address }: Visit): readonly Member[] {
-    return (this.facts.members ?? []).filter((m) => m.clientURLs.some((url) => addressOf(parseEndpoint(url, false)) === address));
+  membersAdvertising({ address }: EndpointProbe): readonly Member[] {
+    return (this.facts.members ?? []).filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address));
   }
 
   /** The visit in which the member answered at a URL that it alone advertises. */
-  advertisedVisit(id: bigint): Visit | undefined {
+  probeAtAdvertisedUrl(id: bigint): EndpointProbe | undefined {
     return this.facts.visits.find((v) => {
-      const [owner, another] = this.ownersOf(v);
+      const [owner, another] = this.membersAdvertising(v);
       return v.status?.header?.memberId === id && owner?.ID === id && another === undefined;
     });
   }
@@ -95,31 +95,31 @@ export class Case {
     const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
     const given = this.met.filter(({ visit }) => visit.given);
     const isGivenFit = fit.some((m) => given.includes(m)) && given.every(({ status }) => status.leader !== 0n);
-    if (this.facts.called !== undefined && (isGivenFit || fit.length === 0)) return this.#line(words, undefined);
-    return this.#line(words, fit.length === 0 ? this.#all() : fit.map((m) => m.visit.endpoint));
+    if (this.facts.called !== undefined && (isGivenFit || fit.length === 0)) return this.#formatCommand(words, undefined);
+    return this.#formatCommand(words, fit.length === 0 ? this.#voterEndpoints() : fit.map((m) => m.visit.endpoint));
   }
 
   /** A command to paste, for one member or all voters that answered. */
   commandAt(words: string, at?: bigint): string {
-    const wanted = at === undefined ? this.#all() : this.met.filter(({ id }) => id === at).map((m) => this.#placeOf(m));
+    const wanted = at === undefined ? this.#voterEndpoints() : this.met.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
     const given = this.facts.visits.filter((v) => v.given).map((v) => v.endpoint);
     const isSame = wanted.length === given.length && wanted.every((endpoint) => given.includes(endpoint));
-    return this.#line(words, isSame && this.facts.called !== undefined ? undefined : wanted);
+    return this.#formatCommand(words, isSame && this.facts.called !== undefined ? undefined : wanted);
   }
 
   /** Where this member answers, and no other: the given endpoint may be that of a load balancer. */
-  #placeOf({ id, visit }: Met): string {
-    return (this.health.members.length > 1 ? (this.advertisedVisit(id) ?? visit) : visit).endpoint;
+  #exclusiveEndpoint({ id, visit }: RespondingMember): string {
+    return (this.health.members.length > 1 ? (this.probeAtAdvertisedUrl(id) ?? visit) : visit).endpoint;
   }
 
   /** The endpoints of all voters that answered; if none did, the given ones. */
-  #all(): string[] {
-    const voters = this.met.filter(({ status }) => !status.isLearner).map((m) => this.#placeOf(m));
+  #voterEndpoints(): string[] {
+    const voters = this.met.filter(({ status }) => !status.isLearner).map((m) => this.#exclusiveEndpoint(m));
     return voters.length === 0 ? this.facts.visits.filter((v) => v.given).map((v) => v.endpoint) : voters;
   }
 
-  #line(words: string, endpoints: readonly string[] | undefined): string {
-    return remedyLine(this.#program, words, this.facts.called ?? { flags: [], byVariable: false }, endpoints);
+  #formatCommand(words: string, endpoints: readonly string[] | undefined): string {
+    return formatRemedyCommand(this.#program, words, this.facts.called ?? { flags: [], byVariable: false }, endpoints);
   }
 
   /**
@@ -127,14 +127,14 @@ export class Case {
    * refused, which does no harm. Without `--physical`, the rows would still be there when the
    * database is rewritten. A learner refuses to rewrite its own.
    */
-  freeSpace(at?: bigint): string {
+  freeSpaceCommand(at?: bigint): string {
     const compact = this.command(`compaction ${this.revision} --physical`);
     return this.isLearner(at) ? compact : `${compact}; ${this.commandAt('defrag', at)}`;
   }
 
-  /** The members in the form that `findingsOf` needs. */
-  lines(): MemberLine[] {
-    return this.health.members.map((m): MemberLine => {
+  /** The members in the form that `diagnoseClusterHealth` needs. */
+  lines(): MemberOverview[] {
+    return this.health.members.map((m): MemberOverview => {
       const met = this.met.find(({ id }) => id === m.id);
       const known = this.facts.members?.find(({ ID }) => ID === m.id);
       return {
@@ -154,12 +154,12 @@ export class Case {
 }
 
 /** A member that answered, for when nobody could list the members. */
-function memberOf(ID: bigint, { isLearner }: StatusResponse, { endpoint }: Visit): Member {
+function memberFromStatus(ID: bigint, { isLearner }: StatusResponse, { endpoint }: EndpointProbe): Member {
   return { ID, name: '', peerURLs: [], clientURLs: [endpoint], isLearner };
 }
 
 /** Releases before 3.6 report their quota only in the metrics. */
-function statusLine({ status: s, visit }: Met): MemberLine['status'] {
+function statusLine({ status: s, visit }: RespondingMember): MemberOverview['status'] {
   return {
     version: s.version,
     storageVersion: s.storageVersion,

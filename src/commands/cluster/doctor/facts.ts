@@ -1,26 +1,26 @@
 /** Everything that `doctor` has found out about a cluster; its rules use only this. */
 import type { AlarmMember, Member } from '../../../api/gen/etcdserverpb.ts';
-import type { Knock } from '../../../client/knock.ts';
-import type { Validity, Visit } from '../../../client/visit.ts';
-import type { Pace } from './pace.ts';
-import type { CalledWith } from './remedy-line.ts';
+import type { PeerPortProbe } from '../../../client/knock.ts';
+import type { CertValidityPeriod, EndpointProbe } from '../../../client/visit.ts';
+import type { MemberLatencySample } from './pace.ts';
+import type { DoctorConnectionArgs } from './remedy-line.ts';
 
-export interface DataHash {
+export interface MemberDataHash {
   readonly member: bigint;
   /** Hashes can only be compared between members for which this is equal. */
   readonly comparable: string;
   readonly hash: number;
 }
 
-export interface Facts {
+export interface DoctorFacts {
   readonly nowMs: number;
-  readonly visits: readonly Visit[];
+  readonly visits: readonly EndpointProbe[];
   /** Results of connecting to the peer URLs. */
-  readonly knocks?: readonly Knock[] | undefined;
+  readonly knocks?: readonly PeerPortProbe[] | undefined;
   /**
    * The flags with which `doctor` reached the cluster; the commands for remedies need them, too.
    */
-  readonly called?: CalledWith | undefined;
+  readonly called?: DoctorConnectionArgs | undefined;
   /** Undefined when no member could list them. */
   readonly members: readonly Member[] | undefined;
   readonly alarms: readonly AlarmMember[];
@@ -36,10 +36,10 @@ export interface Facts {
   readonly loginRefused?: string | undefined;
   /** Whether a user name and a password were given. */
   readonly sendsPassword: boolean;
-  readonly ownCertificate?: Validity | undefined;
+  readonly ownCertificate?: CertValidityPeriod | undefined;
   /** How fast disks and network are now, by member. */
-  readonly paces?: readonly Pace[] | undefined;
-  readonly hashes: readonly DataHash[];
+  readonly paces?: readonly MemberLatencySample[] | undefined;
+  readonly hashes: readonly MemberDataHash[];
   /** The single member's data cannot all be read: a row is damaged on its disk. */
   readonly isDamaged?: boolean | undefined;
   /** Hosts in peer URLs whose names have no address. */

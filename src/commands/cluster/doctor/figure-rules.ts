@@ -1,15 +1,15 @@
 /** Findings from the members' metrics: leadership, disk, network, descriptors, history. */
 import { humanBytes } from '../../../base/human-bytes.ts';
-import type { Metrics } from '../../../client/metrics-text.ts';
-import { ownMetrics } from '../../../client/sighting.ts';
-import type { Case, Finding, Met } from './case.ts';
-import { counted } from '../../cli/words.ts';
-import { type DiskLimits, slowDisk } from './pace.ts';
+import type { ScrapedMetrics } from '../../../client/metrics-text.ts';
+import { metricsIfSameMember } from '../../../client/sighting.ts';
+import type { RuleContext, DoctorFinding, RespondingMember } from './case.ts';
+import { pluralizeCount } from '../../cli/words.ts';
+import { type DiskLatencyLimits, detectSlowDisk } from './pace.ts';
 
 /**
  * From the first value on, in seconds, leaders are lost; from the second one on, clients time out.
  */
-export const disks: readonly (DiskLimits & Pick<Finding, 'id' | 'remedy'> & { readonly verb: string })[] = [
+export const diskLatencyThresholds: readonly (DiskLatencyLimits & Pick<DoctorFinding, 'id' | 'remedy'> & { readonly verb: string })[] = [
   {
     id: 'slow-disk',
     name: 'etcd_disk_wal_fsync_duration_seconds',
@@ -47,13 +47,13 @@ const freeBytes = { warning: 512 * 2 ** 20, critical: 128 * 2 ** 20 };
 /** Number of stored revisions, in all and per key, that is worth a warning. */
 const history = { least: 100_000, perKey: 10 };
 
-export function* figureRules(c: Case): Generator<Finding, void> {
+export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, void> {
   for (const met of c.met) {
-    const metrics = ownMetrics(met.visit);
+    const metrics = metricsIfSameMember(met.visit);
     const about = { member: met.id.toString(16) };
-    yield* slowness(c, met, about);
+    yield* checkLatency(c, met, about);
     if (metrics === undefined) continue;
-    yield* often(c, met, metrics, about);
+    yield* checkEventRates(c, met, metrics, about);
     const used = (metrics.sum('process_open_fds') ?? 0) / (metrics.sum('process_max_fds') ?? Infinity);
     if (used > descriptorShare)
       yield {
@@ -72,17 +72,17 @@ export function* figureRules(c: Case): Generator<Finding, void> {
         what: `${met.name} has ${humanBytes(free)} left on its disk, and stops when that is full`,
         remedy: 'remove other files there, or give it a larger disk',
       };
-    yield* revisions(c, met, metrics, about);
+    yield* checkRevisionCount(c, met, metrics, about);
   }
 }
 
-type About = Pick<Finding, 'member'>;
+type FindingSubject = Pick<DoctorFinding, 'member'>;
 
-function* slowness({ facts }: Case, { id, name, status }: Met, about: About): Generator<Finding, void> {
+function* checkLatency({ facts }: RuleContext, { id, name, status }: RespondingMember, about: FindingSubject): Generator<DoctorFinding, void> {
   const pace = facts.paces?.find((p) => p.member === id);
   if (pace === undefined) return;
-  for (const { verb, remedy, id: kind, ...limits } of disks) {
-    const found = slowDisk(pace, limits);
+  for (const { verb, remedy, id: kind, ...limits } of diskLatencyThresholds) {
+    const found = detectSlowDisk(pace, limits);
     if (found?.isSure !== true) continue;
     const { severity, times, of, seconds } = found;
     const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more, ${times} of ${of} times`;
@@ -100,14 +100,14 @@ function* slowness({ facts }: Case, { id, name, status }: Met, about: About): Ge
     };
 }
 
-function* often({ facts }: Case, { id, name }: Met, metrics: Metrics, about: About): Generator<Finding, void> {
+function* checkEventRates({ facts }: RuleContext, { id, name }: RespondingMember, metrics: ScrapedMetrics, about: FindingSubject): Generator<DoctorFinding, void> {
   const startedMs = 1000 * (metrics.sum('process_start_time_seconds') ?? NaN);
   const hours = Math.max(0, facts.nowMs - startedMs) / 3_600_000;
   const pace = facts.paces?.find((p) => p.member === id);
   /** Such as `5 times in 4.0 hours`; undefined when that is not often. */
   const timesOf = (counter: string, { least, perHour, now }: typeof leaderChanges): string | undefined => {
     const times = metrics.sum(counter) ?? 0;
-    const since = hours < 1 ? counted(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;
+    const since = hours < 1 ? pluralizeCount(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;
     if (hours <= recentHours) return times >= least && times > hours * perHour ? `${times} times in ${since}` : undefined;
     const risen = (pace?.metrics?.sum(counter) ?? 0) - (pace?.before?.sum(counter) ?? Infinity);
     return risen >= now ? `${risen} times just now` : undefined;
@@ -138,7 +138,7 @@ function* often({ facts }: Case, { id, name }: Met, metrics: Metrics, about: Abo
     };
 }
 
-function* revisions(c: Case, { id, name, status }: Met, metrics: Metrics, about: About): Generator<Finding, void> {
+function* checkRevisionCount(c: RuleContext, { id, name, status }: RespondingMember, metrics: ScrapedMetrics, about: FindingSubject): Generator<DoctorFinding, void> {
   const compacted = metrics.sum('etcd_debugging_mvcc_compact_revision');
   const keys = metrics.sum('etcd_debugging_mvcc_keys_total');
   if (compacted === undefined || keys === undefined) return;
@@ -149,6 +149,6 @@ function* revisions(c: Case, { id, name, status }: Met, metrics: Metrics, about:
     id: 'history',
     severity: 'warning',
     what: `${name} keeps ${kept} old revisions for ${keys} keys`,
-    remedy: `${c.freeSpace(id)}  # and have it done regularly: --auto-compaction-retention=1h`,
+    remedy: `${c.freeSpaceCommand(id)}  # and have it done regularly: --auto-compaction-retention=1h`,
   };
 }

@@ -1,24 +1,24 @@
 /** Derives findings from facts. A pure function, so that tests can simulate every problem. */
-import { Case, type Finding } from './case.ts';
-import type { Facts } from './facts.ts';
-import { figureRules } from './figure-rules.ts';
-import { memberRules } from './member-rules.ts';
-import { reachRules } from './reach-rules.ts';
+import { RuleContext, type DoctorFinding } from './case.ts';
+import type { DoctorFacts } from './facts.ts';
+import { findMetricProblems } from './figure-rules.ts';
+import { findMemberProblems } from './member-rules.ts';
+import { findConnectivityProblems } from './reach-rules.ts';
 
-export interface Report {
+export interface DoctorReport {
   /** `unknown`: nothing is wrong with what could be checked, but the members could not be. */
   readonly verdict: 'healthy' | 'warning' | 'critical' | 'unknown';
   /** 0 if nobody could list them. */
   readonly members: number;
   /** Number of members that may fail before the cluster can no longer write. */
   readonly spare: number;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly DoctorFinding[];
   readonly unseen: readonly string[];
 }
 
-export function judge(facts: Facts, program: string): Report {
-  const c = new Case(facts, program);
-  const found = [...memberRules(c), ...reachRules(c), ...figureRules(c)];
+export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorReport {
+  const c = new RuleContext(facts, program);
+  const found = [...findMemberProblems(c), ...findConnectivityProblems(c), ...findMetricProblems(c)];
   const findings = [...found.filter((f) => f.severity === 'critical'), ...found.filter((f) => f.severity === 'warning')];
   const { members, leader, spare } = c.health;
   return {

@@ -13,45 +13,45 @@ import {
   type Member,
 } from '../../../api/gen/etcdserverpb.ts';
 import { Auth, Maintenance, type MethodDef } from '../../../api/gen/methods.ts';
-import type { Init } from '../../../api/proto-io.ts';
+import type { MessageInit } from '../../../api/proto-io.ts';
 import { Code, RpcError } from '../../../api/status.ts';
 import { Client } from '../../../client/client.ts';
-import { lagEntries } from '../../../client/cluster-health.ts';
-import { reasonOf } from '../../../client/errors.ts';
-import { type Knock, knock } from '../../../client/knock.ts';
-import { isProxyList, type KnownMembers, membersNow, membersOf, withKnownMembers } from '../../../client/members-of.ts';
+import { raftLagWarningEntries } from '../../../client/cluster-health.ts';
+import { etcdErrorName } from '../../../client/errors.ts';
+import { type PeerPortProbe, probePeerPort } from '../../../client/knock.ts';
+import { isGrpcProxyMemberList, type ClusterMemberList, refetchMembersIfPartitioned, fetchMemberList, attachLeaderMemberLists } from '../../../client/members-of.ts';
 import { parseEndpoint } from '../../../client/options.ts';
-import { isAnswer } from '../../../client/sighting.ts';
-import { signIn } from '../../../client/sign-in.ts';
-import { rpcText } from '../../cli/rpc-failure.ts';
-import { hostOf } from '../../../client/hosts.ts';
-import { addressOf, hasAddress, isUnanswered as isHung, type Looking, validityOf, type Visit, visit } from '../../../client/visit.ts';
-import type { DataHash, Facts } from './facts.ts';
-import { disks } from './figure-rules.ts';
-import { pacesOf } from './pace.ts';
-import type { CalledWith } from './remedy-line.ts';
+import { didEndpointRespond } from '../../../client/sighting.ts';
+import { loginToAnyMember } from '../../../client/sign-in.ts';
+import { formatRpcError } from '../../cli/rpc-failure.ts';
+import { urlHostname } from '../../../client/hosts.ts';
+import { canonicalEndpointAddress, isHostResolvable, isProbeUnanswered as isHung, type ProbeOptions, certValidityPeriod, type EndpointProbe, probeEndpoint } from '../../../client/visit.ts';
+import type { MemberDataHash, DoctorFacts } from './facts.ts';
+import { diskLatencyThresholds } from './figure-rules.ts';
+import { measureMemberLatencies } from './pace.ts';
+import type { DoctorConnectionArgs } from './remedy-line.ts';
 
 /** Maximum number of endpoints that are visited; a longer list is a mistake. */
-const visitsMax = 64;
+const endpointsMax = 64;
 /** How often an endpoint is visited again that accepts connections without answering. */
-const visitsMore = 2;
+const probeRetriesMax = 2;
 /**
  * Largest database whose hash is computed without `--deep`, in bytes. More would noticeably load
  * the members.
  */
 const hashedBytesMax = 64 * 1024 * 1024;
 /** Timeout for the hash of a large database, ms. */
-const deepMs = 600_000;
+const deepHashTimeoutMs = 600_000;
 
-export interface LookOptions extends Looking {
+export interface CollectFactsOptions extends ProbeOptions {
   readonly deep: boolean;
-  readonly called?: CalledWith | undefined;
+  readonly called?: DoctorConnectionArgs | undefined;
 }
 
-export async function look(options: LookOptions): Promise<Facts> {
+export async function collectFacts(options: CollectFactsOptions): Promise<DoctorFacts> {
   const unseen: string[] = [];
   const { username, password } = options.client;
-  const login = await signIn(options.client, options.lookMs);
+  const login = await loginToAnyMember(options.client, options.lookMs);
   const looking = { ...options, client: login.client };
   const cluster = new Client({ ...looking.client, connectTimeoutMs: options.lookMs, failFast: true });
   // Without a token, members would only say that no user was given.
@@ -64,15 +64,15 @@ export async function look(options: LookOptions): Promise<Facts> {
       if (!(error instanceof RpcError)) throw error;
       isUnanswered ||= error.code === Code.DeadlineExceeded;
       // Unreachable members are already reported for their endpoints.
-      if (what !== undefined && isRefusal(error)) unseen.push(`${what}: ${whyRefused(rpcText(error))}`);
+      if (what !== undefined && isAuthError(error)) unseen.push(`${what}: ${whyRefused(formatRpcError(error))}`);
       return undefined;
     }
   };
-  const ask = <Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, what?: string): Promise<Res | undefined> =>
+  const ask = <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, what?: string): Promise<Res | undefined> =>
     answered(cluster.call(method, request, { timeoutMs: options.lookMs }), what);
-  const askMembers = async (endpoints = looking.client.endpoints): Promise<KnownMembers | undefined> => {
-    const known = await answered(membersOf({ ...looking.client, endpoints }, options.lookMs), 'the list of members');
-    if (known === undefined || !isProxyList(known.members)) return known;
+  const askMembers = async (endpoints = looking.client.endpoints): Promise<ClusterMemberList | undefined> => {
+    const known = await answered(fetchMemberList({ ...looking.client, endpoints }, options.lookMs), 'the list of members');
+    if (known === undefined || !isGrpcProxyMemberList(known.members)) return known;
     unseen.push('the members: a gRPC proxy answers, which lists itself in their place: give the endpoints of members');
     return undefined;
   };
@@ -80,32 +80,32 @@ export async function look(options: LookOptions): Promise<Facts> {
     const askAlarms = (): Promise<AlarmResponse | undefined> => ask(Maintenance.alarm, { action: AlarmAction.GET }, 'alarms');
     const askAuth = (): Promise<AuthStatusResponse | undefined> => ask(Auth.authStatus, {});
     const [given, { known: first, visits: more }, firstAlarms, firstAuth] = await Promise.all([
-      visitAll(options.client.endpoints, true, looking),
+      probeAllEndpoints(options.client.endpoints, true, looking),
       askMembers().then(async (known) => {
-        const asked = new Set(options.client.endpoints.map((e) => addressOf(parseEndpoint(e, looking.client.tls !== undefined))));
+        const asked = new Set(options.client.endpoints.map((e) => canonicalEndpointAddress(parseEndpoint(e, looking.client.tls !== undefined))));
         const urls = (known?.members ?? []).flatMap((m) => m.clientURLs);
-        const others = urls.filter((url) => !asked.has(addressOf(parseEndpoint(url, false))));
-        return { known, visits: await visitAll([...new Set(others)], false, looking) };
+        const others = urls.filter((url) => !asked.has(canonicalEndpointAddress(parseEndpoint(url, false))));
+        return { known, visits: await probeAllEndpoints([...new Set(others)], false, looking) };
       }),
       askAlarms(),
       askAuth(),
     ]);
-    const others = await secondChances([...given, ...more], first?.members ?? [], looking);
+    const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
     // Behind a load balancer, the first question may have gone to a member that hangs, and so may the next one.
     const answering = first === undefined && isUnanswered ? [...given, ...others].filter((v) => v.status !== undefined) : [];
-    const places = answering.flatMap(({ endpoint }) => Array<string>(visitsMore).fill(endpoint));
+    const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
     const second = places.length > 0 ? await askMembers(places) : undefined;
     const seen = [...given, ...others, ...more];
     const sinceMs = performance.now();
     const isAskedAgain = isUnanswered || seemsToLag(seen);
-    const firstVisits = isAskedAgain ? await visitAgain(seen, first?.members ?? second?.members ?? [], looking) : seen;
-    const now = (await membersNow(looking.client, first?.clusterId, firstVisits, options.lookMs))?.members ?? second?.members;
+    const firstVisits = isAskedAgain ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking) : seen;
+    const now = (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, options.lookMs))?.members ?? second?.members;
     const members = now ?? first?.members;
-    const allVisits = now === undefined ? firstVisits : await visitsOf(now, firstVisits, looking);
-    const visits = await withKnownMembers(allVisits, looking.client, options.lookMs);
+    const allVisits = now === undefined ? firstVisits : await probeRemainingEndpoints(now, firstVisits, looking);
+    const visits = await attachLeaderMemberLists(allVisits, looking.client, options.lookMs);
     // A member that is cut off cannot answer requests that need a majority, so ask those that know
     // a leader.
-    const leading = isUnanswered ? visits.filter(leads).map((v) => v.endpoint) : [];
+    const leading = isUnanswered ? visits.filter(canServeQuorumRequests).map((v) => v.endpoint) : [];
     if (leading.length > 0) cluster.endpoints = leading;
     isUnanswered = false;
     const isAgain = leading.length > 0;
@@ -119,23 +119,23 @@ export async function look(options: LookOptions): Promise<Facts> {
       unseen.push('alarms: members without a leader do not hear of new ones');
     // Before 3.5, there was no request for the authentication status. If a caller without a name
     // may list the users, authentication is off.
-    const untold = auth === undefined && members !== undefined && isNameless(looking.client);
+    const untold = auth === undefined && members !== undefined && isAnonymous(looking.client);
     const users = auth?.enabled === false || untold ? await ask(Auth.userList, {}) : undefined;
-    for (const v of visits) unseen.push(...unseenOf(v, whyRefused));
-    const knocks = await knockAll(members ?? [], looking);
+    for (const v of visits) unseen.push(...describeSkippedChecks(v, whyRefused));
+    const knocks = await probeAllPeerPorts(members ?? [], looking);
     for (const { url, certificate, door } of knocks)
       if (url.startsWith('https:') && door === 'open' && certificate === undefined)
         unseen.push(`the certificate that ${url} shows other members: the handshake failed`);
     // Before the hashes, which load the members.
-    const paces = await pacesOf(visits, looking, { sinceMs, disks, isStalled, listed: members });
-    const read = await hashesOf(visits, looking, unseen);
+    const paces = await measureMemberLatencies(visits, looking, { sinceMs, disks: diskLatencyThresholds, isStalled, listed: members });
+    const read = await fetchDataHashes(visits, looking, unseen);
     return {
       nowMs: Date.now(),
       visits,
       knocks,
       called: options.called,
       members,
-      alarms: alarms?.alarms ?? alarmsIn(visits),
+      alarms: alarms?.alarms ?? parseStatusAlarms(visits),
       isStalled,
       authEnabled: auth?.enabled ?? (users === undefined ? undefined : false),
       users: users?.users.length ?? 0,
@@ -146,7 +146,7 @@ export async function look(options: LookOptions): Promise<Facts> {
       paces,
       hashes: read.hashes,
       isDamaged: members?.length === 1 && read.isDamaged,
-      unknownPeers: await unknownPeers(members ?? [], looking, { unseen, isWorking: visits.some(leads) }),
+      unknownPeers: await unknownPeers(members ?? [], looking, { unseen, isWorking: visits.some(canServeQuorumRequests) }),
       unseen: [...new Set(unseen)],
     };
   } finally {
@@ -158,7 +158,7 @@ export async function look(options: LookOptions): Promise<Facts> {
  * The alarms that members tell with their status, such as `memberID:1 alarm:NOSPACE`. The list of
  * alarms takes a majority, a status does not.
  */
-function alarmsIn(visits: readonly Visit[]): AlarmMember[] {
+function parseStatusAlarms(visits: readonly EndpointProbe[]): AlarmMember[] {
   const texts = new Set(visits.flatMap(({ status }) => status?.errors ?? []).map((text) => text.trim()));
   return [...texts].flatMap((text) => {
     const [, id = '0', kind] = /^(?:memberID:(\d+) )?alarm:(NOSPACE|CORRUPT)$/.exec(text) ?? [];
@@ -171,22 +171,22 @@ function alarmsIn(visits: readonly Visit[]): AlarmMember[] {
  * the others although nobody can reach its own peer URL, and its peer certificate may expire before
  * its client certificate.
  */
-function knockAll(members: readonly Member[], looking: Looking): Promise<Knock[]> {
+function probeAllPeerPorts(members: readonly Member[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
   const urls = new Set(members.flatMap((m) => m.peerURLs));
-  return Promise.all([...urls].slice(0, visitsMax).map((url) => knock(url, looking)));
+  return Promise.all([...urls].slice(0, endpointsMax).map((url) => probePeerPort(url, looking)));
 }
 
 /** Whether the client sends nothing that identifies a user. */
-const isNameless = ({ token, tokens, tls }: LookOptions['client']): boolean =>
+const isAnonymous = ({ token, tokens, tls }: CollectFactsOptions['client']): boolean =>
   (token ?? tokens?.load()) === undefined && tls?.cert === undefined;
 
-function isRefusal(error: RpcError): boolean {
-  const reason = reasonOf(error.status);
+function isAuthError(error: RpcError): boolean {
+  const reason = etcdErrorName(error.status);
   return reason === 'userEmpty' || reason === 'permissionDenied' || reason === 'invalidAuthToken' || reason === 'notSupportedForLearner';
 }
 
-function visitAll(endpoints: readonly string[], given: boolean, looking: Looking): Promise<Visit[]> {
-  return Promise.all(endpoints.slice(0, visitsMax).map((endpoint) => visit(endpoint, given, looking)));
+function probeAllEndpoints(endpoints: readonly string[], given: boolean, looking: ProbeOptions): Promise<EndpointProbe[]> {
+  return Promise.all(endpoints.slice(0, endpointsMax).map((endpoint) => probeEndpoint(endpoint, given, looking)));
 }
 
 /**
@@ -194,37 +194,37 @@ function visitAll(endpoints: readonly string[], given: boolean, looking: Looking
  * answer in time, and behind a load balancer, the next connection may lead to another one. Returns the
  * visits that were answered, also those that were refused, such as for a certificate.
  */
-async function secondChances(visits: readonly Visit[], members: readonly Member[], looking: Looking): Promise<Visit[]> {
+async function retryHungEndpoints(visits: readonly EndpointProbe[], members: readonly Member[], looking: ProbeOptions): Promise<EndpointProbe[]> {
   const places = visits
     .filter((v) => isHung(v.trouble))
-    .flatMap((v) => Array<Visit>(isOfOne(v, members) ? 1 : visitsMore).fill(v))
-    .slice(0, visitsMax);
-  const again = await Promise.all(places.map((v) => visit(v.endpoint, v.given, looking)));
-  const isSame = (a: Visit, b: Visit): boolean => a.address === b.address && a.trouble?.text === b.trouble?.text;
+    .flatMap((v) => Array<EndpointProbe>(isAdvertisedByOneMember(v, members) ? 1 : probeRetriesMax).fill(v))
+    .slice(0, endpointsMax);
+  const again = await Promise.all(places.map((v) => probeEndpoint(v.endpoint, v.given, looking)));
+  const isSame = (a: EndpointProbe, b: EndpointProbe): boolean => a.address === b.address && a.trouble?.text === b.trouble?.text;
   return again.filter(
-    (v, i) => isAnswer(v) && !isHung(v.trouble) && (v.status !== undefined || again.findIndex((o) => isSame(o, v)) === i),
+    (v, i) => didEndpointRespond(v) && !isHung(v.trouble) && (v.status !== undefined || again.findIndex((o) => isSame(o, v)) === i),
   );
 }
 
 /** Whether exactly one member advertises the endpoint; otherwise it may be that of a load balancer. */
-const isOfOne = ({ address }: Visit, members: readonly Member[]): boolean =>
-  members.filter((m) => m.clientURLs.some((url) => addressOf(parseEndpoint(url, false)) === address)).length === 1;
+const isAdvertisedByOneMember = ({ address }: EndpointProbe, members: readonly Member[]): boolean =>
+  members.filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address)).length === 1;
 
 /** What was seen of these members and of the given endpoints; visits those that were not seen yet. */
-async function visitsOf(members: readonly Member[], seen: readonly Visit[], looking: Looking): Promise<readonly Visit[]> {
-  const urls = new Map(members.flatMap((m) => m.clientURLs).map((url) => [addressOf(parseEndpoint(url, false)), url]));
+async function probeRemainingEndpoints(members: readonly Member[], seen: readonly EndpointProbe[], looking: ProbeOptions): Promise<readonly EndpointProbe[]> {
+  const urls = new Map(members.flatMap((m) => m.clientURLs).map((url) => [canonicalEndpointAddress(parseEndpoint(url, false)), url]));
   const kept = seen.filter((v) => v.given || urls.has(v.address));
   for (const { address } of kept) urls.delete(address);
-  return [...kept, ...(await visitAll([...urls.values()], false, looking))];
+  return [...kept, ...(await probeAllEndpoints([...urls.values()], false, looking))];
 }
 
 /** Whether it can answer what takes a majority; a learner refuses that. */
-const leads = ({ status }: Visit): boolean => status !== undefined && status.leader !== 0n && !status.isLearner;
+const canServeQuorumRequests = ({ status }: EndpointProbe): boolean => status !== undefined && status.leader !== 0n && !status.isLearner;
 
 /** A busy cluster writes thousands of entries between two visits. */
-function seemsToLag(visits: readonly Visit[]): boolean {
+function seemsToLag(visits: readonly EndpointProbe[]): boolean {
   const seen = visits.flatMap(({ status }) => status ?? []);
-  return Math.max(...seen.map((s) => s.raftIndex)) - Math.min(...seen.map((s) => s.raftAppliedIndex)) > lagEntries;
+  return Math.max(...seen.map((s) => s.raftIndex)) - Math.min(...seen.map((s) => s.raftAppliedIndex)) > raftLagWarningEntries;
 }
 
 /**
@@ -233,18 +233,18 @@ function seemsToLag(visits: readonly Visit[]): boolean {
  * member may be asked this time: if that one hangs, both visits count. A member that is only busy gets
  * a second chance.
  */
-async function visitAgain(visits: readonly Visit[], members: readonly Member[], looking: Looking): Promise<Visit[]> {
-  const again = visits.map(async (v): Promise<Visit[]> => {
+async function reprobeServingMembers(visits: readonly EndpointProbe[], members: readonly Member[], looking: ProbeOptions): Promise<EndpointProbe[]> {
+  const again = visits.map(async (v): Promise<EndpointProbe[]> => {
     if (v.status === undefined || v.status.leader === 0n) return [v];
-    const now = await visit(v.endpoint, v.given, looking);
+    const now = await probeEndpoint(v.endpoint, v.given, looking);
     if (!isHung(now.trouble)) return [now];
-    if (members.length > 1 && !isOfOne(v, members)) return [v, now];
-    return [await visit(v.endpoint, v.given, looking)];
+    if (members.length > 1 && !isAdvertisedByOneMember(v, members)) return [v, now];
+    return [await probeEndpoint(v.endpoint, v.given, looking)];
   });
   return (await Promise.all(again)).flat();
 }
 
-function unseenOf({ endpoint, status, trouble, metrics, clockAheadMs }: Visit, whyRefused: (text: string) => string): string[] {
+function describeSkippedChecks({ endpoint, status, trouble, metrics, clockAheadMs }: EndpointProbe, whyRefused: (text: string) => string): string[] {
   if (trouble?.kind === 'login') return [`the state of ${endpoint}: ${whyRefused(trouble.text)}`];
   if (status === undefined) return [];
   return [
@@ -253,25 +253,25 @@ function unseenOf({ endpoint, status, trouble, metrics, clockAheadMs }: Visit, w
   ];
 }
 
-function ownCertificate({ client }: LookOptions): Facts['ownCertificate'] {
-  return client.tls?.cert === undefined ? undefined : validityOf(new X509Certificate(client.tls.cert));
+function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertificate'] {
+  return client.tls?.cert === undefined ? undefined : certValidityPeriod(new X509Certificate(client.tls.cert));
 }
 
 /** The hashes of all members that answered, at the same revision, and whether one has found a damaged row. */
-async function hashesOf(
-  visits: readonly Visit[],
-  options: Looking & { readonly deep: boolean },
+async function fetchDataHashes(
+  visits: readonly EndpointProbe[],
+  options: ProbeOptions & { readonly deep: boolean },
   unseen: string[],
-): Promise<{ readonly hashes: readonly DataHash[]; readonly isDamaged: boolean }> {
+): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly isDamaged: boolean }> {
   const byMember = new Map(visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])));
   const here = [...byMember.values()].flatMap(({ endpoint, status }) => (status === undefined ? [] : [{ endpoint, status }]));
   const isTooLarge = !options.deep && here.some(({ status }) => status.dbSizeInUse > hashedBytesMax);
   if (isTooLarge && here.length > 1) unseen.push('whether the members hold the same data: --deep reads all of it to compare');
   if (isTooLarge) return { hashes: [], isDamaged: false };
   const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
-  const timeoutMs = options.deep ? deepMs : options.lookMs;
+  const timeoutMs = options.deep ? deepHashTimeoutMs : options.lookMs;
   let isDamaged = false;
-  const hashes = here.map(async ({ endpoint, status }): Promise<DataHash[]> => {
+  const hashes = here.map(async ({ endpoint, status }): Promise<MemberDataHash[]> => {
     const client = new Client({ ...options.client, endpoints: [endpoint] });
     try {
       const { hash, compactRevision } = await client.call(Maintenance.hashKV, { revision }, { timeoutMs });
@@ -279,9 +279,9 @@ async function hashesOf(
       return [{ member: status.header?.memberId ?? 0n, comparable: `${status.version} ${compactRevision}`, hash }];
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      isDamaged ||= reasonOf(error.status) === 'damagedRow';
+      isDamaged ||= etcdErrorName(error.status) === 'damagedRow';
       // There is nothing to compare a single member with.
-      if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${rpcText(error)}`);
+      if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${formatRpcError(error)}`);
       return [];
     } finally {
       client.close();
@@ -296,12 +296,12 @@ async function hashesOf(
  */
 async function unknownPeers(
   members: readonly Member[],
-  looking: Looking,
+  looking: ProbeOptions,
   { unseen, isWorking }: { readonly unseen: string[]; readonly isWorking: boolean },
-): Promise<Facts['unknownPeers']> {
-  const urls = members.flatMap((m) => m.peerURLs.map((url) => ({ member: m.ID, url, host: hostOf(url) })));
-  const named = urls.filter(({ host }) => host !== '' && isIP(host) === 0).slice(0, visitsMax);
-  const known = await Promise.all(named.map(({ host }) => hasAddress(host, looking)));
+): Promise<DoctorFacts['unknownPeers']> {
+  const urls = members.flatMap((m) => m.peerURLs.map((url) => ({ member: m.ID, url, host: urlHostname(url) })));
+  const named = urls.filter(({ host }) => host !== '' && isIP(host) === 0).slice(0, endpointsMax);
+  const known = await Promise.all(named.map(({ host }) => isHostResolvable(host, looking)));
   const unknown = named.filter((_, i) => known[i] === false).map(({ member, url }) => ({ member, url }));
   if (unknown.length === 0) return [];
   const isUnknown = ({ peerURLs }: Member): boolean => peerURLs.every((url) => unknown.some((u) => u.url === url));

@@ -1,20 +1,20 @@
 /** Findings about the members as a cluster: majority, versions, data, space, users. */
 import { humanBytes } from '../../../base/human-bytes.ts';
-import { compareVersions, minorText, serverVersion } from '../../../base/version.ts';
+import { compareVersions, majorMinorVersion, etcdServerVersion } from '../../../base/version.ts';
 import type { DowngradeInfo, Member } from '../../../api/gen/etcdserverpb.ts';
-import { findingsOf, leadsOwnCluster, type MemberLine, quotaNear } from '../../../client/cluster-health.ts';
-import type { Case, Finding } from './case.ts';
+import { diagnoseClusterHealth, leadsOwnCluster, type MemberOverview, quotaWarningRatio } from '../../../client/cluster-health.ts';
+import type { RuleContext, DoctorFinding } from './case.ts';
 import { isLoopback } from '../../../client/hosts.ts';
-import { idOf, knowsLeader, sourceOf } from '../../../client/sighting.ts';
-import type { Visit } from '../../../client/visit.ts';
-import { counted } from '../../cli/words.ts';
-import { spareOf } from '../../../client/spare.ts';
-import { printable, toBytes } from '../../text/quote.ts';
+import { observedMemberId, reportsHavingLeader, memberIdFromMetrics } from '../../../client/sighting.ts';
+import type { EndpointProbe } from '../../../client/visit.ts';
+import { pluralizeCount } from '../../cli/words.ts';
+import { faultTolerance } from '../../../client/spare.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../text/quote.ts';
 
 /** Older releases no longer get bug fixes. */
-const oldestKept = '3.5.0';
+const oldestSupportedVersion = '3.5.0';
 /** Releases in which a crash may cause different data on the members. */
-const corrupting = { from: '3.5.0', before: '3.5.3' };
+const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
 
 /** The remedy when there is certainly no leader. */
 const noLeaderRemedy =
@@ -27,29 +27,29 @@ const leaderElsewhereRemedy =
   'ask the other members too, each at its own address, with --endpoints, and start those that are away. Never remove one now, nor go on with one alone: the others may serve. When they are lost for ever: docs/runbooks/quorum-loss.md';
 
 /** What to do when a full database holds more than old revisions. */
-const whenFull = 'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
+const fullDatabaseRemedy = 'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
 
-export function* memberRules(c: Case): Generator<Finding, void> {
-  yield* state(c);
-  yield* leaderByMetrics(c);
-  yield* membership(c);
-  yield* versions(c);
-  yield* quotas(c);
-  yield* hashes(c);
-  yield* damaged(c);
-  yield* users(c);
+export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, void> {
+  yield* checkClusterHealth(c);
+  yield* checkLeaderByMetrics(c);
+  yield* checkMembership(c);
+  yield* checkVersions(c);
+  yield* checkQuotas(c);
+  yield* checkDataHashes(c);
+  yield* checkCorruptRows(c);
+  yield* checkUsers(c);
 }
 
 /** Findings that the console shows, too, with remedies for the command line. */
-function* state(c: Case): Generator<Finding, void> {
+function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   const lines = c.lines();
   const voters = lines.filter((m) => !m.learner);
   const here = voters.filter((m) => m.takesPart !== false).length;
   const leader = c.health.leader === 0n ? '' : c.health.leader.toString(16);
-  for (const { kind, severe, member, detail = '' } of c.met.length === 0 ? [] : findingsOf(lines, leader)) {
+  for (const { kind, severe, member, detail = '' } of c.met.length === 0 ? [] : diagnoseClusterHealth(lines, leader)) {
     const id = BigInt(`0x${member ?? '0'}`);
     const name = c.nameOf(id);
-    const found = (what: string, remedy: string): Finding => ({
+    const found = (what: string, remedy: string): DoctorFinding => ({
       id: kind,
       severity: severe ? 'critical' : 'warning',
       member,
@@ -60,7 +60,7 @@ function* state(c: Case): Generator<Finding, void> {
       case 'no-leader':
         yield mayLeadElsewhere(c)
           ? found(
-              `no leader is known at ${c.met.map(({ visit }) => printable(toBytes(visit.endpoint))).join(', ')}. Either no member leads, and nothing can be written, or the others lead without it`,
+              `no leader is known at ${c.met.map(({ visit }) => quoteIfUnprintable(argumentToBytes(visit.endpoint))).join(', ')}. Either no member leads, and nothing can be written, or the others lead without it`,
               leaderElsewhereRemedy,
             )
           : found(
@@ -87,7 +87,7 @@ function* state(c: Case): Generator<Finding, void> {
         );
         break;
       case 'apart':
-        yield found(...apartText(c, id, BigInt(`0x${detail}`)));
+        yield found(...describeDisconnectedMembers(c, id, BigInt(`0x${detail}`)));
         break;
       case 'unstarted':
         yield found(
@@ -115,7 +115,7 @@ function* state(c: Case): Generator<Finding, void> {
         break;
       case 'versions':
         // During a downgrade, the finding about it says what to do: the newest version may not start any more.
-        if (downgradeOf(c) === undefined)
+        if (findActiveDowngrade(c) === undefined)
           yield found(`the members run different versions: ${detail}`, 'finish the upgrade: start each member with the newest of them');
         break;
       case 'quota-near':
@@ -123,7 +123,7 @@ function* state(c: Case): Generator<Finding, void> {
           `the database of ${name} takes ${detail} of its quota`,
           c.isLearner(id)
             ? 'let it have its vote (member promote), and then defrag it, which a learner refuses'
-            : `${c.freeSpace(id)}  # ${whenFull}`,
+            : `${c.freeSpaceCommand(id)}  # ${fullDatabaseRemedy}`,
         );
         break;
       case 'fragmented':
@@ -140,9 +140,9 @@ function* state(c: Case): Generator<Finding, void> {
         // such as etcd's default, at which another one answers.
         if (
           c.presenceOf(id)?.takesPart === false &&
-          !c.facts.visits.some((v) => v.trouble !== undefined && c.ownersOf(v).some((m) => m.ID === id))
+          !c.facts.visits.some((v) => v.trouble !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
         )
-          yield found(`${name} is away: ${printable(toBytes(detail))}`, 'start it, or replace it: cluster replace');
+          yield found(`${name} is away: ${quoteIfUnprintable(argumentToBytes(detail))}`, 'start it, or replace it: cluster replace');
         break;
       // These are reported with the alarms.
       case 'no-space':
@@ -160,9 +160,9 @@ function* state(c: Case): Generator<Finding, void> {
   // `alarm disarm` clears every alarm: the members would write again, each on its own data.
   const isCorrupt = c.facts.alarms.some(({ memberID, alarm }) => alarm !== 1 && !isGone(memberID));
   for (const { memberID, alarm } of c.facts.alarms) {
-    if (alarm !== 1 && !isGone(memberID)) yield corrupt(c, memberID);
+    if (alarm !== 1 && !isGone(memberID)) yield corruptAlarmFinding(c, memberID);
     else {
-      const found = alarm === 1 ? noSpace(c, memberID) : corruptBefore(c, memberID);
+      const found = alarm === 1 ? noSpaceFinding(c, memberID) : staleCorruptAlarmFinding(c, memberID);
       yield isCorrupt
         ? { ...found, remedy: 'first mend the data that differ, see below: whoever clears this alarm clears that one, too' }
         : found;
@@ -174,7 +174,7 @@ function* state(c: Case): Generator<Finding, void> {
  * Whether the voters whose state is not known could be a majority, and have a leader. They can be
  * when nobody lists the members: a proxy may have led to one that is cut off.
  */
-function mayLeadElsewhere({ facts, health }: Case): boolean {
+function mayLeadElsewhere({ facts, health }: RuleContext): boolean {
   const voters = health.members.filter((m) => !m.learner);
   return facts.members === undefined || voters.filter((m) => m.takesPart !== false).length > voters.length / 2;
 }
@@ -183,7 +183,7 @@ function mayLeadElsewhere({ facts, health }: Case): boolean {
  * The cluster refuses to promote a learner that has less than nine tenths of the log. A few entries
  * are always on their way.
  */
-function hasCaughtUp(lines: readonly MemberLine[], id: string | undefined): boolean {
+function hasCaughtUp(lines: readonly MemberOverview[], id: string | undefined): boolean {
   const ahead = Math.max(...lines.map((m) => m.status?.raftIndex ?? 0));
   return (lines.find((m) => m.id === id)?.status?.raftIndex ?? 0) >= 0.9 * ahead - 100;
 }
@@ -192,7 +192,7 @@ function hasCaughtUp(lines: readonly MemberLine[], id: string | undefined): bool
  * Without a majority nobody can log in, so members refuse to tell their state. Their metrics still
  * show whether they know a leader.
  */
-function* leaderByMetrics({ facts, met }: Case): Generator<Finding, void> {
+function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
   const told = facts.visits.flatMap(({ endpoint, metrics }) => {
     const leader = metrics?.sum('etcd_server_has_leader');
     // A learner names its last leader for ever.
@@ -204,19 +204,19 @@ function* leaderByMetrics({ facts, met }: Case): Generator<Finding, void> {
     id: 'no-leader',
     severity: 'critical',
     endpoint: told[0]?.endpoint,
-    what: `${told.map(({ endpoint }) => printable(toBytes(endpoint))).join(', ')}: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
+    what: `${told.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
     remedy: leaderElsewhereRemedy,
   };
 }
 
 /** Text and remedy for two members that have no connection with each other. */
-function apartText(c: Case, a: bigint, b: bigint): [what: string, remedy: string] {
-  const urlOf = (id: bigint): string => printable(toBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
+function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [what: string, remedy: string] {
+  const urlOf = (id: bigint): string => quoteIfUnprintable(argumentToBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
   // Without these, the others are enough, but none of them reaches a majority.
   const { members } = c.health;
   const needed = members.filter(
     ({ id, takesPart }) =>
-      takesPart === true && id !== a && id !== b && spareOf(members.map((m) => (m.id === id ? { ...m, takesPart: false } : m))) < 0,
+      takesPart === true && id !== a && id !== b && faultTolerance(members.map((m) => (m.id === id ? { ...m, takesPart: false } : m))) < 0,
   );
   const names = needed.map((m) => c.nameOf(m.id)).join(' or ');
   return [
@@ -226,7 +226,7 @@ function apartText(c: Case, a: bigint, b: bigint): [what: string, remedy: string
 }
 
 /** The member with the smallest quota stops the writes of all. */
-function* quotas(c: Case): Generator<Finding, void> {
+function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
   const known = c.lines().flatMap(({ id, status }) => (status === undefined || status.quota <= 0 ? [] : [{ id, quota: status.quota }]));
   const largest = Math.max(...known.map((m) => m.quota));
   for (const { id, quota } of known.filter((m) => m.quota < largest))
@@ -239,11 +239,11 @@ function* quotas(c: Case): Generator<Finding, void> {
     };
 }
 
-function noSpace(c: Case, id: bigint): Finding {
+function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
   // An etcd raises the alarm as soon as a write would exceed its quota, so it may never reach it.
-  const hasAlarm = (m: MemberLine): boolean => c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
-  const isFull = (m: MemberLine): boolean =>
-    m.status !== undefined && m.status.quota > 0 && m.status.dbSize >= m.status.quota * (hasAlarm(m) ? quotaNear : 1);
+  const hasAlarm = (m: MemberOverview): boolean => c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
+  const isFull = (m: MemberOverview): boolean =>
+    m.status !== undefined && m.status.quota > 0 && m.status.dbSize >= m.status.quota * (hasAlarm(m) ? quotaWarningRatio : 1);
   const learners = c.lines().filter((m) => m.learner && isFull(m));
   const first = learners.map((m) => `${c.command(`member remove ${m.id}`)}; `).join('');
   const names = learners.map((m) => c.nameOf(BigInt(`0x${m.id}`))).join(', ');
@@ -256,29 +256,29 @@ function noSpace(c: Case, id: bigint): Finding {
     severity: 'critical',
     member: id.toString(16),
     what: `${c.nameOf(id)} has no space left: the cluster takes no writes`,
-    remedy: `${first}${c.freeSpace()} && ${c.command('alarm disarm')}  # ${why}${whenFull}`,
+    remedy: `${first}${c.freeSpaceCommand()} && ${c.command('alarm disarm')}  # ${why}${fullDatabaseRemedy}`,
   };
 }
 
-const damagedText =
+const corruptRowText =
   'a row is damaged on the disk of the member: its key, or an earlier version of it, cannot be read. All others are served';
-const damagedRemedy =
+const corruptRowRemedy =
   "see to the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
 
 /** A damaged row outlives its alarm, which anybody can clear. */
-function* damaged({ facts }: Case): Generator<Finding, void> {
+function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
   if (facts.isDamaged === true && !facts.alarms.some(({ alarm }) => alarm !== 1))
-    yield { id: 'damaged-row', severity: 'warning', what: damagedText, remedy: damagedRemedy };
+    yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
 }
 
 /**
  * When the data of members differs, the alarm is raised for member 0, since nobody knows whose data
  * is wrong.
  */
-function corrupt(c: Case, id: bigint): Finding {
+function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   const about = { id: 'corrupt', severity: 'critical', member: id.toString(16) } as const;
   const disarm = c.command('alarm disarm');
-  if (c.facts.isDamaged === true) return { ...about, what: damagedText, remedy: `${damagedRemedy}; then ${disarm}` };
+  if (c.facts.isDamaged === true) return { ...about, what: corruptRowText, remedy: `${corruptRowRemedy}; then ${disarm}` };
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
       ...about,
@@ -309,7 +309,7 @@ function corrupt(c: Case, id: bigint): Finding {
  * The alarm remains after its member has gone: one that was removed, or one of the cluster from
  * which a backup was made.
  */
-function corruptBefore(c: Case, id: bigint): Finding {
+function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   return {
     id: 'corrupt',
     severity: 'critical',
@@ -319,7 +319,7 @@ function corruptBefore(c: Case, id: bigint): Finding {
   };
 }
 
-function* membership(c: Case): Generator<Finding, void> {
+function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];
   const voters = members.filter((m) => !m.isLearner).length;
   const gone = c.health.members.find((m) => !m.learner && m.presence === 'gone');
@@ -363,20 +363,20 @@ function* membership(c: Case): Generator<Finding, void> {
       remedy:
         'give the endpoints of one cluster; members that should be one were started with different --initial-cluster or --initial-cluster-token',
     };
-  else yield* apart(c, members);
-  yield* twins(c);
+  else yield* checkDivergedMembers(c, members);
+  yield* checkDuplicateMembers(c);
 }
 
 /**
  * Finds processes that answer as one member. Members that were started with etcd's defaults, each on
  * its own machine, have the same ids: together they look like one that is well.
  */
-function* twins({ facts, met }: Case): Generator<Finding, void> {
+function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
   for (const { id } of met) {
     const places = new Map<number, string>();
     for (const visit of facts.visits) {
       // A gRPC proxy sends a member's status, and metrics of its own.
-      const started = sourceOf(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
+      const started = memberIdFromMetrics(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
       if (started !== undefined && !places.has(started)) places.set(started, visit.endpoint);
     }
     // Behind one address, a restart looks the same.
@@ -386,7 +386,7 @@ function* twins({ facts, met }: Case): Generator<Finding, void> {
       id: 'same-id',
       severity: 'critical',
       member: id.toString(16),
-      what: `${endpoints.map((endpoint) => printable(toBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each takes writes that the others never get`,
+      what: `${endpoints.map((endpoint) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each takes writes that the others never get`,
       remedy:
         'take a snapshot of each, go on with one, and let the others join it with empty data directories: server --join. They were started without --initial-cluster, or one has a copy of the data directory of the other',
     };
@@ -394,10 +394,10 @@ function* twins({ facts, met }: Case): Generator<Finding, void> {
 }
 
 /** The leader that a member knows: 0 when it knows none, undefined when it does not tell. */
-function leaderAt(visit: Visit): bigint | undefined {
-  if (knowsLeader(visit) === false) return 0n;
+function reportedLeader(visit: EndpointProbe): bigint | undefined {
+  if (reportsHavingLeader(visit) === false) return 0n;
   const isLeader = (visit.metrics?.sum('etcd_server_is_leader') ?? 0) > 0;
-  return visit.status?.leader ?? (isLeader ? idOf(visit) : undefined);
+  return visit.status?.leader ?? (isLeader ? observedMemberId(visit) : undefined);
 }
 
 /**
@@ -405,11 +405,11 @@ function leaderAt(visit: Visit): bigint | undefined {
  * removed while they were cut off, and those that were rescued or forced to go on alone, each for
  * itself.
  */
-function* apart({ facts }: Case, members: readonly Member[]): Generator<Finding, void> {
+function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[]): Generator<DoctorFinding, void> {
   const isMember = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
   const seen = facts.visits.flatMap((visit) => {
-    const id = idOf(visit);
-    return id === undefined ? [] : [{ id, endpoint: visit.endpoint, where: printable(toBytes(visit.endpoint)), leader: leaderAt(visit) }];
+    const id = observedMemberId(visit);
+    return id === undefined ? [] : [{ id, endpoint: visit.endpoint, where: quoteIfUnprintable(argumentToBytes(visit.endpoint)), leader: reportedLeader(visit) }];
   });
   const known = seen.find(({ leader }) => isMember(leader));
   if (known === undefined) return;
@@ -436,34 +436,34 @@ function* apart({ facts }: Case, members: readonly Member[]): Generator<Finding,
 }
 
 /** The downgrade that is under way. */
-const downgradeOf = (c: Case): DowngradeInfo | undefined =>
+const findActiveDowngrade = (c: RuleContext): DowngradeInfo | undefined =>
   c.met.find(({ status }) => status.downgradeInfo?.enabled === true)?.status.downgradeInfo;
 
-function* versions(c: Case): Generator<Finding, void> {
-  const under = downgradeOf(c);
+function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
+  const under = findActiveDowngrade(c);
   if (under !== undefined)
     yield {
       id: 'downgrade',
       severity: 'warning',
-      what: `a downgrade to ${minorText(under.targetVersion)} is under way`,
+      what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is under way`,
       remedy: `${c.command('downgrade cancel')}  # gives it up; or start each member with that version`,
     };
   for (const { id, name, status } of c.met) {
     const { version } = status;
-    const about = { member: id.toString(16), remedy: `upgrade, one minor version at a time; ${minorText(serverVersion)} is current` };
-    if (compareVersions(version, corrupting.from) >= 0 && compareVersions(version, corrupting.before) < 0)
+    const about = { member: id.toString(16), remedy: `upgrade, one minor version at a time; ${majorMinorVersion(etcdServerVersion)} is current` };
+    if (compareVersions(version, corruptingReleases.from) >= 0 && compareVersions(version, corruptingReleases.before) < 0)
       yield {
         ...about,
         id: 'version-corrupts',
         severity: 'critical',
         what: `${name} runs ${version}, which can lose the agreement of data in a crash`,
       };
-    else if (compareVersions(version, oldestKept) < 0)
+    else if (compareVersions(version, oldestSupportedVersion) < 0)
       yield { ...about, id: 'version-old', severity: 'warning', what: `${name} runs ${version}, which gets no corrections any more` };
   }
 }
 
-function* hashes(c: Case): Generator<Finding, void> {
+function* checkDataHashes(c: RuleContext): Generator<DoctorFinding, void> {
   // Another cluster has other data; `two-clusters` tells of it.
   const isOfCluster = (id: bigint): boolean =>
     c.health.members.length === 0 || c.health.members.some((m) => m.id === id && !leadsOwnCluster(m));
@@ -480,7 +480,7 @@ function* hashes(c: Case): Generator<Finding, void> {
   }
 }
 
-function* users(c: Case): Generator<Finding, void> {
+function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
   const { authEnabled, users: defined, ownCertificate } = c.facts;
   if (authEnabled !== false) return;
   const addRoot = c.facts.hasRoot === true ? '' : `${c.command('user add root')} && `;
@@ -490,7 +490,7 @@ function* users(c: Case): Generator<Finding, void> {
     yield {
       id: 'auth-forgotten',
       severity: 'warning',
-      what: `${counted(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but nobody is asked who they are`,
+      what: `${pluralizeCount(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but nobody is asked who they are`,
       remedy: enable,
     };
   const open = c.met.find(({ visit }) => !isLoopback(visit.host));

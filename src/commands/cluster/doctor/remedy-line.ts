@@ -1,14 +1,14 @@
 /**
  * Writes the commands for remedies so that they reach the cluster when pasted into the same shell.
  */
-import { printable, toBytes } from '../../text/quote.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../text/quote.ts';
 import { connectionFlags } from '../../cli/contexts.ts';
-import type { Flags } from '../../cli/flags.ts';
+import type { ParsedFlags } from '../../cli/flags.ts';
 
 /** Flags that the commands repeat: how to connect, and the user, but no password or token. */
-const repeated = ['context', ...connectionFlags] as const;
+const repeatedFlags = ['context', ...connectionFlags] as const;
 
-export interface CalledWith {
+export interface DoctorConnectionArgs {
   /** The flags of the command line, ready to be typed again. */
   readonly flags: readonly string[];
   /**
@@ -28,31 +28,31 @@ export interface CalledWith {
 }
 
 /** Must be called before the environment is read into the flags. */
-export function calledWith(flags: Flags): Pick<CalledWith, 'flags' | 'typed'> {
-  const own = repeated.filter((name) => flags.has(name) && flags.given(name));
+export function captureConnectionArgs(flags: ParsedFlags): Pick<DoctorConnectionArgs, 'flags' | 'typed'> {
+  const own = repeatedFlags.filter((name) => flags.has(name) && flags.given(name));
   return {
     flags: own.map((name) => {
       const value = flags.typed(name);
-      return value === 'true' ? `--${name}` : `--${name}=${shellWord(name === 'user' ? value.replace(/:.*/s, '') : value)}`;
+      return value === 'true' ? `--${name}` : `--${name}=${quoteShellWord(name === 'user' ? value.replace(/:.*/s, '') : value)}`;
     }),
     typed: flags.given('endpoints') ? flags.typed('endpoints') : undefined,
   };
 }
 
 /** @param endpoints  where the command must connect; undefined: as `doctor` did */
-export function remedyLine(program: string, words: string, called: CalledWith, endpoints: readonly string[] | undefined): string {
+export function formatRemedyCommand(program: string, words: string, called: DoctorConnectionArgs, endpoints: readonly string[] | undefined): string {
   const { typed, byVariable, context } = called;
   // The domain would override the endpoints.
   const flags = endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
   const line = [program, words];
   const place = endpoints?.join(',') ?? typed;
   if (endpoints !== undefined && called.byDomain === true) line.unshift('ETCDCTL_DISCOVERY_SRV=');
-  if (place !== undefined && byVariable) line.unshift(`ETCDCTL_ENDPOINTS=${shellWord(place)}`);
-  else if (place !== undefined) line.push(`--endpoints=${shellWord(place)}`);
-  if (place !== undefined && context !== undefined) line.push(`--context=${shellWord(context)}`);
+  if (place !== undefined && byVariable) line.unshift(`ETCDCTL_ENDPOINTS=${quoteShellWord(place)}`);
+  else if (place !== undefined) line.push(`--endpoints=${quoteShellWord(place)}`);
+  if (place !== undefined && context !== undefined) line.push(`--context=${quoteShellWord(context)}`);
   return [...line, ...flags].join(' ');
 }
 
-export function shellWord(text: string): string {
-  return /^[\w.:/,@%+=-]+$/.test(text) ? text : `'${printable(toBytes(text)).replaceAll("'", `'\\''`)}'`;
+export function quoteShellWord(text: string): string {
+  return /^[\w.:/,@%+=-]+$/.test(text) ? text : `'${quoteIfUnprintable(argumentToBytes(text)).replaceAll("'", `'\\''`)}'`;
 }

@@ -1,5 +1,5 @@
 /** Finds the keys and folders that changed most often recently, with limited memory. */
-import { latin1 } from '../../../base/bytes.ts';
+import { bytesToLatin1 } from '../../../base/bytes.ts';
 
 /** Maximum number of names that are counted in one interval; above this, rare ones are dropped. */
 const namesMax = 10_000;
@@ -11,14 +11,14 @@ const levelsMax = 8;
  * A folder is not listed if at least this share of its changes belongs to a single key or folder in
  * it.
  */
-const sharedMost = 0.8;
+const dominantShare = 0.8;
 
 /**
  * Counts the most frequent names (Misra and Gries). When there are too many, the median count is
  * subtracted from all, and names without a rest are removed. So a count may be too low, by at most
  * `lost`.
  */
-export class FrequentNames {
+export class HeavyHitterCounter {
   counts = new Map<string, number>();
   lost = 0;
   readonly #max: number;
@@ -37,15 +37,15 @@ export class FrequentNames {
   }
 }
 
-export interface Hot {
+export interface HotKeyCount {
   readonly name: Uint8Array;
   readonly changes: number;
 }
 
 /** Counts the changes of the last few intervals. */
-export class HotKeys {
+export class HotKeyTracker {
   readonly #kept: number;
-  #intervals: { readonly keys: FrequentNames; readonly folders: FrequentNames }[] = [fresh()];
+  #intervals: { readonly keys: HeavyHitterCounter; readonly folders: HeavyHitterCounter }[] = [newInterval()];
 
   /** @param kept  number of intervals */
   constructor(kept: number) {
@@ -53,8 +53,8 @@ export class HotKeys {
   }
 
   changed(key: Uint8Array): void {
-    const { keys, folders } = this.#intervals[0] ?? fresh();
-    const name = latin1(key.subarray(0, nameBytesMax));
+    const { keys, folders } = this.#intervals[0] ?? newInterval();
+    const name = bytesToLatin1(key.subarray(0, nameBytesMax));
     keys.add(name);
     let level = 0;
     for (let at = name.indexOf('/', 1); at >= 0 && level < levelsMax; at = name.indexOf('/', at + 1), level++)
@@ -62,22 +62,22 @@ export class HotKeys {
   }
 
   next(): void {
-    this.#intervals = [fresh(), ...this.#intervals.slice(0, this.#kept - 1)];
+    this.#intervals = [newInterval(), ...this.#intervals.slice(0, this.#kept - 1)];
   }
 
-  keys(most: number): Hot[] {
+  keys(most: number): HotKeyCount[] {
     return hottest(this.#sum('keys'), most);
   }
 
   /** Folders in which several keys change; each is the deepest folder that contains them. */
-  folders(most: number): Hot[] {
+  folders(most: number): HotKeyCount[] {
     const sums = this.#sum('folders');
     const largest = new Map<string, number>();
     for (const [name, count] of [...sums, ...this.#sum('keys')]) {
       const above = name.slice(0, name.lastIndexOf('/', name.length - 2) + 1);
       largest.set(above, Math.max(largest.get(above) ?? 0, count));
     }
-    return hottest(new Map([...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * sharedMost)), most);
+    return hottest(new Map([...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * dominantShare)), most);
   }
 
   #sum(what: 'keys' | 'folders'): Map<string, number> {
@@ -88,11 +88,11 @@ export class HotKeys {
   }
 }
 
-function fresh(): { keys: FrequentNames; folders: FrequentNames } {
-  return { keys: new FrequentNames(), folders: new FrequentNames() };
+function newInterval(): { keys: HeavyHitterCounter; folders: HeavyHitterCounter } {
+  return { keys: new HeavyHitterCounter(), folders: new HeavyHitterCounter() };
 }
 
-function hottest(counts: ReadonlyMap<string, number>, most: number): Hot[] {
+function hottest(counts: ReadonlyMap<string, number>, most: number): HotKeyCount[] {
   const sorted = [...counts].sort(([a, x], [b, y]) => y - x || (a < b ? -1 : 1));
   return sorted.slice(0, most).map(([name, changes]) => ({ name: Buffer.from(name, 'latin1'), changes }));
 }

@@ -3,13 +3,13 @@ import type { Member, StatusResponse } from '../../../api/gen/etcdserverpb.ts';
 import { Cluster, Lease, Maintenance } from '../../../api/gen/methods.ts';
 import { RpcError } from '../../../api/status.ts';
 import { Client } from '../../../client/client.ts';
-import { Metrics } from '../../../client/metrics-text.ts';
+import { ScrapedMetrics } from '../../../client/metrics-text.ts';
 import { parseEndpoint } from '../../../client/options.ts';
-import { rpcText } from '../../cli/rpc-failure.ts';
-import { isProxyList, membersOf } from '../../../client/members-of.ts';
-import { presenceOf } from '../../../client/presence.ts';
-import { type Sighting, sourceOf } from '../../../client/sighting.ts';
-import { addressOf, lookByHttp, type Looking } from '../../../client/visit.ts';
+import { formatRpcError } from '../../cli/rpc-failure.ts';
+import { isGrpcProxyMemberList, fetchMemberList } from '../../../client/members-of.ts';
+import { classifyMembers } from '../../../client/presence.ts';
+import { type Observation, memberIdFromMetrics } from '../../../client/sighting.ts';
+import { canonicalEndpointAddress, probeHttp, type ProbeOptions } from '../../../client/visit.ts';
 
 /** Maximum number of members that are read; a longer list is a mistake. */
 const membersMax = 64;
@@ -24,14 +24,14 @@ interface MemberReading {
   readonly member: Member;
   readonly atMs: number;
   readonly status?: StatusResponse | undefined;
-  readonly metrics?: Metrics | undefined;
+  readonly metrics?: ScrapedMetrics | undefined;
   /** Why the member's status is missing. */
   readonly away?: string | undefined;
-  readonly sighting?: Sighting | undefined;
+  readonly sighting?: Observation | undefined;
 }
 
 /** Requests per second. */
-export interface Requests {
+export interface RequestRates {
   readonly get: number;
   readonly put: number;
   readonly delete: number;
@@ -50,7 +50,7 @@ export interface MemberLoad {
   readonly name: string;
   readonly role: 'leader' | 'follower' | 'learner' | 'away';
   readonly away?: string | undefined;
-  readonly requests?: Requests | undefined;
+  readonly requests?: RequestRates | undefined;
   readonly eventsPerSecond?: number | undefined;
   readonly watchers?: number | undefined;
   readonly readMs?: number | undefined;
@@ -61,7 +61,7 @@ export interface MemberLoad {
   readonly lag?: number | undefined;
 }
 
-export interface Load {
+export interface ClusterLoad {
   readonly at: string;
   readonly revision: number;
   /** Undefined when there are too many leases to count, or without permission. */
@@ -70,8 +70,8 @@ export interface Load {
   readonly members: readonly MemberLoad[];
 }
 
-export class Readings {
-  readonly #looking: Looking;
+export class ClusterLoadSampler {
+  readonly #probeOptions: ProbeOptions;
   readonly #cluster: Client;
   /** One client per endpoint, which keeps its connection and login. */
   readonly #clients = new Map<string, Client>();
@@ -85,8 +85,8 @@ export class Readings {
   #leases: number | undefined;
   #leasesDue = 0;
 
-  constructor(looking: Looking, cluster: Client) {
-    this.#looking = looking;
+  constructor(looking: ProbeOptions, cluster: Client) {
+    this.#probeOptions = looking;
     this.#cluster = cluster;
   }
 
@@ -94,28 +94,28 @@ export class Readings {
    * Reads all members. Rates are computed since the previous call, so the first result has none.
    * @throws RpcError when the first call finds no member that lists the others
    */
-  async next(): Promise<Load> {
-    const { lookMs: timeoutMs } = this.#looking;
+  async next(): Promise<ClusterLoad> {
+    const { lookMs: timeoutMs } = this.#probeOptions;
     const leases = this.#countLeases();
     try {
       const { members } =
         this.#members.length === 0
-          ? await membersOf(this.#looking.client, timeoutMs)
+          ? await fetchMemberList(this.#probeOptions.client, timeoutMs)
           : await this.#cluster.call(Cluster.memberList, { linearizable: false }, { timeoutMs });
-      if (!isProxyList(members)) this.#members = members.slice(0, membersMax).sort((a, b) => (a.name < b.name ? -1 : 1));
+      if (!isGrpcProxyMemberList(members)) this.#members = members.slice(0, membersMax).sort((a, b) => (a.name < b.name ? -1 : 1));
     } catch (error) {
       if (!(error instanceof RpcError) || this.#members.length === 0) throw error;
     }
     if (this.#given.size === 0) await this.#findGiven();
     const readings = await Promise.all(this.#members.map((member) => this.#read(member)));
     const newest = Math.max(0, ...readings.map((r) => r.status?.raftIndex ?? 0));
-    const found = presenceOf(
+    const found = classifyMembers(
       this.#members,
       readings.flatMap((r) => r.sighting ?? []),
       [],
     );
     const members = readings.map((reading, i) => {
-      const load = loadOf(reading, this.#before.get(reading.member.ID), newest);
+      const load = computeMemberLoad(reading, this.#before.get(reading.member.ID), newest);
       // A member that does not answer may still run, and one that answers may be cut off.
       const { presence, why } = found[i] ?? {};
       return presence === 'unreachable' || presence === 'cut-off' ? { ...load, away: why } : load;
@@ -133,7 +133,7 @@ export class Readings {
   #clientOf(endpoint: string): Client {
     let client = this.#clients.get(endpoint);
     if (client === undefined) {
-      const { client: options, lookMs } = this.#looking;
+      const { client: options, lookMs } = this.#probeOptions;
       client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: lookMs, failFast: true });
       this.#clients.set(endpoint, client);
     }
@@ -146,11 +146,11 @@ export class Readings {
       const id = status?.header?.memberId;
       if (id !== undefined && !this.#given.has(id)) this.#given.set(id, endpoint);
     };
-    await Promise.all(this.#looking.client.endpoints.slice(0, membersMax).map(find));
+    await Promise.all(this.#probeOptions.client.endpoints.slice(0, membersMax).map(find));
   }
 
   #status(endpoint: string): Promise<StatusResponse> {
-    return this.#clientOf(endpoint).call(Maintenance.status, {}, { timeoutMs: this.#looking.lookMs });
+    return this.#clientOf(endpoint).call(Maintenance.status, {}, { timeoutMs: this.#probeOptions.lookMs });
   }
 
   async #read(member: Member): Promise<MemberReading> {
@@ -159,33 +159,33 @@ export class Readings {
     const endpoint = given ?? advertised;
     if (endpoint === undefined) return { member, atMs: performance.now(), away: 'not started yet' };
     const reading = await this.#readAt(member, endpoint);
-    if (isOf(member, reading)) return reading;
+    if (isReadingFromMember(member, reading)) return reading;
     // Behind a load balancer, each connection may lead to another member.
     const own = advertised === undefined || advertised === given ? undefined : await this.#readAt(member, advertised);
-    if (own?.status === undefined || !isOf(member, own)) return { ...reading, metrics: undefined };
+    if (own?.status === undefined || !isReadingFromMember(member, own)) return { ...reading, metrics: undefined };
     this.#given.set(member.ID, own.sighting?.endpoint ?? endpoint);
     return own;
   }
 
   async #readAt(member: Member, endpoint: string): Promise<MemberReading> {
     const atMs = performance.now();
-    const target = parseEndpoint(endpoint, this.#looking.client.tls !== undefined);
-    const http = lookByHttp(target, '/metrics', this.#looking);
+    const target = parseEndpoint(endpoint, this.#probeOptions.client.tls !== undefined);
+    const http = probeHttp(target, '/metrics', this.#probeOptions);
     try {
       const status = await this.#status(endpoint);
       const { code, body } = await http;
-      const metrics = code === 200 ? new Metrics(body ?? '') : undefined;
-      return { member, atMs, status, metrics, sighting: { endpoint, address: addressOf(target), status, metrics } };
+      const metrics = code === 200 ? new ScrapedMetrics(body ?? '') : undefined;
+      return { member, atMs, status, metrics, sighting: { endpoint, address: canonicalEndpointAddress(target), status, metrics } };
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      const { trouble = { kind: 'failing', text: rpcText(error) } } = await http;
-      return { member, atMs, away: trouble.text, sighting: { endpoint, address: addressOf(target), trouble } };
+      const { trouble = { kind: 'failing', text: formatRpcError(error) } } = await http;
+      return { member, atMs, away: trouble.text, sighting: { endpoint, address: canonicalEndpointAddress(target), trouble } };
     }
   }
 
   async #countLeases(): Promise<void> {
     if (performance.now() < this.#leasesDue) return;
-    const { lookMs: timeoutMs } = this.#looking;
+    const { lookMs: timeoutMs } = this.#probeOptions;
     this.#leases = await this.#cluster.call(Lease.leaseLeases, {}, { timeoutMs }).then(
       (r) => r.leases.length,
       () => undefined,
@@ -195,12 +195,12 @@ export class Readings {
 }
 
 /** Whether what was read comes from this member, as far as can be told. */
-const isOf = ({ ID }: Member, { status, metrics }: MemberReading): boolean =>
-  (status?.header?.memberId ?? ID) === ID && (sourceOf(metrics) ?? ID) === ID;
+const isReadingFromMember = ({ ID }: Member, { status, metrics }: MemberReading): boolean =>
+  (status?.header?.memberId ?? ID) === ID && (memberIdFromMetrics(metrics) ?? ID) === ID;
 
 const requestTimes = 'etcd_server_request_duration_seconds';
 
-function loadOf({ member, atMs, status, metrics, away }: MemberReading, before: MemberReading | undefined, newest: number): MemberLoad {
+function computeMemberLoad({ member, atMs, status, metrics, away }: MemberReading, before: MemberReading | undefined, newest: number): MemberLoad {
   const about = { id: member.ID.toString(16), name: member.name };
   if (status === undefined) return { ...about, role: 'away', away };
   const leads = status.leader === member.ID;

@@ -1,8 +1,8 @@
 /** Draws a page on the terminal again and again, and reports typed keys. */
 import { openSync } from 'node:fs';
 import { ReadStream } from 'node:tty';
-import { writeControls } from '../../process/output.ts';
-import { terminalText } from '../../text/quote.ts';
+import { writeControlSequences } from '../../process/output.ts';
+import { escapeTextForTerminal } from '../../text/quote.ts';
 
 const escape = '\x1b[';
 /**
@@ -12,7 +12,7 @@ const escape = '\x1b[';
 const begin = `${escape}?1049h${escape}?25l${escape}?7l`;
 const end = `${escape}?7h${escape}?25h${escape}?1049l`;
 
-export class Screen {
+export class TerminalScreen {
   readonly #input = new ReadStream(openSync('/dev/tty', 'r'));
 
   constructor(typed: (key: string) => void) {
@@ -21,7 +21,7 @@ export class Screen {
       for (const key of data.toString('latin1')) typed(key);
     });
     this.#input.on('error', () => typed('q'));
-    writeControls(1, begin);
+    writeControlSequences(1, begin);
   }
 
   get rows(): number {
@@ -34,13 +34,13 @@ export class Screen {
 
   /** Writes the page at once, without clearing the screen first, to avoid flickering. */
   draw(lines: readonly string[]): void {
-    const shown = lines.slice(0, this.rows).map((line) => `${terminalText(line)}${escape}K`);
-    writeControls(1, `${escape}H${shown.join('\r\n')}${escape}J`);
+    const shown = lines.slice(0, this.rows).map((line) => `${escapeTextForTerminal(line)}${escape}K`);
+    writeControlSequences(1, `${escape}H${shown.join('\r\n')}${escape}J`);
   }
 
   close(): void {
     this.#input.setRawMode(false);
     this.#input.destroy();
-    writeControls(1, end);
+    writeControlSequences(1, end);
   }
 }

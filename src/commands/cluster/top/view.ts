@@ -1,24 +1,24 @@
 /** Formats the output of `top` as lines of text. */
 import { humanBytes } from '../../../base/human-bytes.ts';
-import { printable, toBytes } from '../../text/quote.ts';
-import type { Hot } from './hot-keys.ts';
-import type { Load, MemberLoad } from './readings.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../text/quote.ts';
+import type { HotKeyCount } from './hot-keys.ts';
+import type { ClusterLoad, MemberLoad } from './readings.ts';
 
-export interface Shown {
-  readonly load: Load;
-  readonly changes: Changes;
+export interface TopViewData {
+  readonly load: ClusterLoad;
+  readonly changes: HotKeysSummary;
 }
 
-export interface Changes {
+export interface HotKeysSummary {
   /** Why changes cannot be watched. */
   readonly refused?: string | undefined;
   /** The number of seconds that the counts cover. */
   readonly seconds: number;
-  readonly keys: readonly Hot[];
-  readonly folders: readonly Hot[];
+  readonly keys: readonly HotKeyCount[];
+  readonly folders: readonly HotKeyCount[];
 }
 
-const nameOf = (m: MemberLoad): string => (m.name === '' ? m.id : printable(toBytes(m.name)));
+const nameOf = (m: MemberLoad): string => (m.name === '' ? m.id : quoteIfUnprintable(argumentToBytes(m.name)));
 
 const columns: readonly (readonly [head: string, cell: (m: MemberLoad) => string])[] = [
   ['member', nameOf],
@@ -38,34 +38,34 @@ const columns: readonly (readonly [head: string, cell: (m: MemberLoad) => string
   ['lag', (m) => count(m.lag)],
 ];
 /** Number of columns with text. */
-const words = 2;
+const textColumnCount = 2;
 /** Columns that are omitted on a narrow terminal, the least important first. */
-const dispensable = ['other/s', 'lease/s', 'events/s', 'watchers', 'lag', 'txn/s', 'del/s'];
+const optionalColumns = ['other/s', 'lease/s', 'events/s', 'watchers', 'lag', 'txn/s', 'del/s'];
 
 const count = (n: number | undefined): string => (n === undefined ? '-' : String(n));
 const rate = (n: number | undefined): string => (n === undefined ? '-' : n > 0 && n < 9.95 ? n.toFixed(1) : String(Math.round(n)));
 const time = (ms: number | undefined): string => (ms === undefined ? '-' : `${ms < 9.95 ? ms.toFixed(1) : Math.round(ms)}ms`);
 
-export interface Page {
+export interface TerminalSize {
   /** Number of available lines. */
   readonly rows: number;
   /** Width of a line in characters. */
   readonly columns: number;
 }
 
-export function linesOf({ load, changes }: Shown, { rows, columns: width }: Page): string[] {
+export function renderTopLines({ load, changes }: TopViewData, { rows, columns: width }: TerminalSize): string[] {
   const leases = load.leases === undefined ? [] : [`leases: ${load.leases}`];
   const known = [`members: ${load.members.length}`, `revision: ${load.revision}`];
   const unknown = ['members: not known, since a gRPC proxy answers: give their endpoints'];
   const head = [...(load.members.length === 0 ? unknown : known), ...leases].join('  ');
   let lines = tableLines(load.members, columns);
-  for (let without = 1; without <= dispensable.length && (lines[0]?.length ?? 0) > width; without++)
+  for (let without = 1; without <= optionalColumns.length && (lines[0]?.length ?? 0) > width; without++)
     lines = tableLines(
       load.members,
-      columns.filter(([name]) => !dispensable.slice(0, without).includes(name)),
+      columns.filter(([name]) => !optionalColumns.slice(0, without).includes(name)),
     );
   const away = load.members.flatMap((m) =>
-    m.away === undefined ? [] : [`${nameOf(m)} ${m.role === 'away' ? 'is away' : 'is cut off'}: ${printable(toBytes(m.away))}`],
+    m.away === undefined ? [] : [`${nameOf(m)} ${m.role === 'away' ? 'is away' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`],
   );
   return [head, '', ...lines, ...away, '', ...changeLines(changes, rows - lines.length - away.length - 3)];
 }
@@ -73,12 +73,12 @@ export function linesOf({ load, changes }: Shown, { rows, columns: width }: Page
 function tableLines(members: readonly MemberLoad[], shown: typeof columns): string[] {
   const table = [shown.map(([name]) => name), ...members.map((m) => shown.map(([, cell]) => cell(m)))];
   const widths = shown.map((_, i) => Math.max(...table.map((row) => (row[i] ?? '').length)));
-  return table.map((row) => row.map((cell, i) => (i < words ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join('  '));
+  return table.map((row) => row.map((cell, i) => (i < textColumnCount ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join('  '));
 }
 
-function changeLines({ refused, seconds, keys, folders }: Changes, rows: number): string[] {
-  if (refused !== undefined) return [`changes are not seen: ${printable(toBytes(refused))}`];
-  const lineOf = ({ name, changes }: Hot): string => `${rate(changes / seconds).padStart(9)}  ${printable(name)}`;
+function changeLines({ refused, seconds, keys, folders }: HotKeysSummary, rows: number): string[] {
+  if (refused !== undefined) return [`changes are not seen: ${quoteIfUnprintable(argumentToBytes(refused))}`];
+  const lineOf = ({ name, changes }: HotKeyCount): string => `${rate(changes / seconds).padStart(9)}  ${quoteIfUnprintable(name)}`;
   const half = Math.max(1, Math.floor((rows - 3) / 2));
   const below = folders.slice(0, half).map(lineOf);
   const single = keys.slice(0, Math.max(1, rows - 3 - below.length)).map(lineOf);

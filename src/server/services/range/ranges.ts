@@ -16,44 +16,44 @@
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../../api/gen/etcdserverpb.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
 import type { Status } from '../../../api/status.ts';
-import { must } from '../../../base/invariant.ts';
-import { Turns, type Work } from '../../../base/turns.ts';
+import { mustExist } from '../../../base/invariant.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../base/turns.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
-import type { RangeResult, ReadError } from '../../mvcc/types.ts';
-import type { RowGather } from '../../../store/row-gather.ts';
-import { asRead, encodeRangeAnswer, encodeTail, rangeAnswer, rangeQuery } from '../../txn/range.ts';
-import { revisionStatus, thrownRevisionStatus } from '../../txn/revision-status.ts';
+import type { RangeResult, MvccReadError } from '../../mvcc/types.ts';
+import type { RangeRowCollector } from '../../../store/row-gather.ts';
+import { returnsRowsAsStored, encodeRangeResponseParts, encodeRangeResponseTail, buildRangeResponse, toRangeQuery } from '../../txn/range.ts';
+import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-status.ts';
 import type { ServiceContext } from '../context.ts';
-import { largeAnswer, rowsAtOnce } from './large-answer.ts';
-import { RangeParts } from './sent-in-parts.ts';
-import { ReadTurns, type Read } from './turns.ts';
-import { TxnRead } from './txn-read.ts';
+import { sendLargeRangeResponse, syncRangeRowsMax } from './large-answer.ts';
+import { ChunkedRangeSender } from './sent-in-parts.ts';
+import { ReadScheduler, type ScheduledRead } from './turns.ts';
+import { ReadOnlyTxnJob } from './txn-read.ts';
 
 /** Maximum number of `RangeRead`s kept for reuse: about as many as there are in one turn. */
-const idleMax = 1024;
+const pooledReadsMax = 1024;
 /** A range with this limit or less does not count among the large reads of its connection. */
 const smallLimit = 500;
 /**
  * For ranges with more rows than this, the time of the read is recorded for the log of slow calls.
  */
-const rowsTimed = 1024;
+const timedRowsMin = 1024;
 
 type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
 type TxnCall = UnaryCall<TxnRequest, TxnResponse>;
 
-export class Ranges {
+export class RangeRequestHandler {
   readonly context: ServiceContext;
-  readonly turns: ReadTurns;
+  readonly turns: ReadScheduler;
   /** Schedules the work on rows that were read. */
-  readonly work: Turns;
-  readonly #parts: RangeParts;
+  readonly work: CooperativeScheduler;
+  readonly #parts: ChunkedRangeSender;
   readonly #idle: RangeRead[] = [];
 
   constructor(context: ServiceContext) {
     this.context = context;
-    this.turns = new ReadTurns(context.member.clock);
-    this.work = new Turns(context.member.clock);
-    this.#parts = new RangeParts(context);
+    this.turns = new ReadScheduler(context.member.clock);
+    this.work = new CooperativeScheduler(context.member.clock);
+    this.#parts = new ChunkedRangeSender(context);
   }
 
   range(call: RangeCall, info: AuthInfo | undefined): void {
@@ -70,48 +70,48 @@ export class Ranges {
    */
   txn(call: TxnCall, info: AuthInfo | undefined): void {
     const { context, turns, work } = this;
-    const read = new TxnRead({ context, turns, work, call, info });
+    const read = new ReadOnlyTxnJob({ context, turns, work, call, info });
     if (read.boundless) this.turns.enter(read);
     else read.run();
   }
 
   /** Answers with rows that were encoded during the read, and with those still to come. */
-  answerEncoded(call: RangeCall, { unread, rev, count }: RangeResult, encoded: RowGather): void {
+  respondEncoded(call: RangeCall, { unread, rev, count }: RangeResult, encoded: RangeRowCollector): void {
     const { limit } = call.request;
     const rows = encoded.count + (unread?.rows ?? 0);
     const more = limit > 0 && rows > limit;
     if (more) (unread ?? encoded).dropLast();
     call.rows = more ? rows - 1 : rows;
-    if (rows > rowsTimed) call.workedMs = this.context.member.clock.mono();
+    if (rows > timedRowsMin) call.workedMs = this.context.member.clock.mono();
     const known = [this.context.header(rev), ...encoded.take()];
-    const tail = encodeTail(more, count);
+    const tail = encodeRangeResponseTail(more, count);
     if (unread === undefined) call.replyEncoded([...known, ...tail]);
     else this.#parts.answer(call, known, unread, tail);
   }
 
   /** The read counts as a large one until its answer is complete. */
-  *answerLarge(read: Read, call: RangeCall, result: RangeResult): Work {
-    yield* largeAnswer(this.context, call, result);
+  *respondLarge(read: ScheduledRead, call: RangeCall, result: RangeResult): CooperativeTask {
+    yield* sendLargeRangeResponse(this.context, call, result);
     this.turns.end(read);
   }
 
   /** Keeps a read object for another call. */
   keep(read: RangeRead): void {
-    if (this.#idle.length < idleMax) this.#idle.push(read);
+    if (this.#idle.length < pooledReadsMax) this.#idle.push(read);
   }
 }
 
 /** The work on one Range. The object and its callback are reused for later calls. */
-class RangeRead implements Read {
+class RangeRead implements ScheduledRead {
   call: RangeCall | undefined;
   info: AuthInfo | undefined;
   counted = false;
-  readonly #ranges: Ranges;
-  readonly #ranged: (error: ReadError | undefined, result: RangeResult | undefined) => void;
+  readonly #ranges: RangeRequestHandler;
+  readonly #ranged: (error: MvccReadError | undefined, result: RangeResult | undefined) => void;
 
-  constructor(ranges: Ranges) {
+  constructor(ranges: RangeRequestHandler) {
     this.#ranges = ranges;
-    this.#ranged = (error, result) => this.#answer(error === undefined ? undefined : revisionStatus(error), result);
+    this.#ranged = (error, result) => this.#respond(error === undefined ? undefined : revisionErrorStatus(error), result);
   }
 
   get boundless(): boolean {
@@ -120,20 +120,20 @@ class RangeRead implements Read {
   }
 
   run(): void {
-    const call = must(this.call, 'a read at work has its call');
+    const call = mustExist(this.call, 'a read at work has its call');
     const { member } = this.#ranges.context;
-    const query = rangeQuery(call.request);
+    const query = toRangeQuery(call.request);
     if (query.end !== undefined) {
-      member.kv.rangeSliced({ ...query, gather: asRead(call.request) }, call, this.#ranged);
+      member.kv.rangeSliced({ ...query, gather: returnsRowsAsStored(call.request) }, call, this.#ranged);
       return;
     }
     let result: RangeResult;
     try {
       result = member.kv.range(query);
     } catch (e) {
-      return this.#answer(thrownRevisionStatus(e), undefined);
+      return this.#respond(readErrorStatusOrThrow(e), undefined);
     }
-    this.#answer(undefined, result);
+    this.#respond(undefined, result);
   }
 
   ended(): void {
@@ -142,10 +142,10 @@ class RangeRead implements Read {
     this.#ranges.keep(this);
   }
 
-  #answer(error: Status | undefined, result: RangeResult | undefined): void {
-    const call = must(this.call, 'a read at work has its call');
+  #respond(error: Status | undefined, result: RangeResult | undefined): void {
+    const call = mustExist(this.call, 'a read at work has its call');
     const { context, turns, work } = this.#ranges;
-    const failed = error ?? context.staleAuth(this.info);
+    const failed = error ?? context.recheckAuth(this.info);
     if (failed !== undefined || call.cancelled) {
       turns.end(this);
       result?.unread?.close();
@@ -155,12 +155,12 @@ class RangeRead implements Read {
     // Undefined without an error: the call was cancelled meanwhile.
     if (result === undefined) return turns.end(this);
     call.rowsInAll = result.count;
-    if (result.kvs.length > rowsTimed) call.workedMs = context.member.clock.mono();
-    if (result.kvs.length > rowsAtOnce) return work.run(this.#ranges.answerLarge(this, call, result));
+    if (result.kvs.length > timedRowsMin) call.workedMs = context.member.clock.mono();
+    if (result.kvs.length > syncRangeRowsMax) return work.run(this.#ranges.respondLarge(this, call, result));
     turns.end(this);
-    if (result.encoded !== undefined) return this.#ranges.answerEncoded(call, result, result.encoded);
-    const answer = rangeAnswer(call.request, result);
+    if (result.encoded !== undefined) return this.#ranges.respondEncoded(call, result, result.encoded);
+    const answer = buildRangeResponse(call.request, result);
     call.rows = answer.kvs.length;
-    call.replyEncoded([context.header(result.rev), ...encodeRangeAnswer(answer)]);
+    call.replyEncoded([context.header(result.rev), ...encodeRangeResponseParts(answer)]);
   }
 }

@@ -7,24 +7,24 @@ import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.
 import { Code, errors, type Status } from '../../../api/status.ts';
 import { Queue } from '../../../base/queue.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
-import { sliceMs } from '../../mvcc/slices.ts';
-import type { UnreadRows } from '../../mvcc/unread-rows.ts';
+import { timeSliceMs } from '../../mvcc/slices.ts';
+import type { LazyRangeRows } from '../../mvcc/unread-rows.ts';
 import type { ServiceContext } from '../context.ts';
 
 /** Time for all these answers together in one turn of the event loop, ms. */
 const turnMs = 4;
 
-type Call = UnaryCall<RangeRequest, RangeResponse>;
+type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
 
-const replaced: Status = {
+const storeReplacedStatus: Status = {
   code: Code.Unavailable,
   message: 'the store was replaced by a snapshot from the leader while it was read; try again',
 };
 
-export class RangeParts {
+export class ChunkedRangeSender {
   readonly #context: ServiceContext;
   /** Answers that can continue. */
-  readonly #ready = new Queue<PartedAnswer>();
+  readonly #ready = new Queue<ChunkedResponse>();
   #pumping = false;
 
   constructor(context: ServiceContext) {
@@ -32,7 +32,7 @@ export class RangeParts {
   }
 
   /** Answers with `known`, then the rows of `unread`, then the rest. Closes `unread`. */
-  answer(call: Call, known: readonly Uint8Array[], unread: UnreadRows, tail: readonly Uint8Array[]): void {
+  answer(call: RangeCall, known: readonly Uint8Array[], unread: LazyRangeRows, tail: readonly Uint8Array[]): void {
     let bytes = unread.bytes;
     for (const part of known) bytes += part.length;
     for (const part of tail) bytes += part.length;
@@ -40,10 +40,10 @@ export class RangeParts {
       unread.close();
       return;
     }
-    new PartedAnswer(call, unread, tail, (answer) => this.#goOn(answer)).begin(known);
+    new ChunkedResponse(call, unread, tail, (answer) => this.#resume(answer)).begin(known);
   }
 
-  #goOn(answer: PartedAnswer): void {
+  #resume(answer: ChunkedResponse): void {
     this.#ready.push(answer);
     this.#pumpSoon();
   }
@@ -61,25 +61,25 @@ export class RangeParts {
     while (this.#ready.length > 0) {
       const now = clock.mono();
       if (now >= endsMs) break;
-      this.#ready.shift()?.slice(Math.min(now + sliceMs, endsMs));
+      this.#ready.shift()?.slice(Math.min(now + timeSliceMs, endsMs));
     }
     if (this.#ready.length > 0) this.#pumpSoon();
   };
 }
 
-class PartedAnswer {
-  readonly #call: Call;
-  readonly #unread: UnreadRows;
+class ChunkedResponse {
+  readonly #call: RangeCall;
+  readonly #unread: LazyRangeRows;
   readonly #tail: readonly Uint8Array[];
-  readonly #goOn: (answer: PartedAnswer) => void;
+  readonly #resume: (answer: ChunkedResponse) => void;
   /** Whether it waits for its client. */
-  #waits = false;
+  #isWaiting = false;
 
-  constructor(call: Call, unread: UnreadRows, tail: readonly Uint8Array[], goOn: (answer: PartedAnswer) => void) {
+  constructor(call: RangeCall, unread: LazyRangeRows, tail: readonly Uint8Array[], goOn: (answer: ChunkedResponse) => void) {
     this.#call = call;
     this.#unread = unread;
     this.#tail = tail;
-    this.#goOn = goOn;
+    this.#resume = goOn;
   }
 
   begin(known: readonly Uint8Array[]): void {
@@ -97,7 +97,7 @@ class PartedAnswer {
     const parts = this.#unread.read(until);
     if (parts === undefined) {
       this.#end();
-      this.#call.fail(this.#unread.isReplaced ? replaced : errors.damagedRow);
+      this.#call.fail(this.#unread.isReplaced ? storeReplacedStatus : errors.damagedRow);
     } else if (this.#unread.finished) {
       this.#end();
       this.#call.replyPart([...parts, ...this.#tail]);
@@ -105,19 +105,19 @@ class PartedAnswer {
   }
 
   #send(parts: readonly Uint8Array[]): void {
-    if (this.#call.replyPart(parts) || this.#unread.isAwaited) this.#goOn(this);
-    else this.#waits = true;
+    if (this.#call.replyPart(parts) || this.#unread.isAwaited) this.#resume(this);
+    else this.#isWaiting = true;
   }
 
   #wake(): void {
-    if (!this.#waits) return;
-    this.#waits = false;
-    this.#goOn(this);
+    if (!this.#isWaiting) return;
+    this.#isWaiting = false;
+    this.#resume(this);
   }
 
   #end(): void {
     const call = this.#call;
-    this.#waits = false;
+    this.#isWaiting = false;
     call.onCancel = undefined;
     call.onDrain = undefined;
     if (call.connectionLoad !== undefined) call.connectionLoad.largeReads--;

@@ -4,37 +4,37 @@
  *
  * Chunks are kept only while several such streams are open.
  */
-import type { Chunk } from './stream-chunks.ts';
+import type { RangeStreamChunk } from './stream-chunks.ts';
 
 /** Limit for the chunks of all streams. Beyond it, each stream reads its own. */
-export const sharedBytesMax = 32 * 1024 * 1024;
+export const sharedChunkBytesMax = 32 * 1024 * 1024;
 
-export interface SharedChunk {
-  readonly chunk: Chunk;
+export interface SharedRangeChunk {
+  readonly chunk: RangeStreamChunk;
   /** The first key that may follow the chunk. */
   readonly nextKey: Uint8Array;
 }
 
 /** One stream's view of the chunks, which are numbered from 0. */
-export interface Sharing {
-  get(number: number): SharedChunk | undefined;
-  offer(number: number, shared: SharedChunk): void;
+export interface ChunkCacheHandle {
+  get(number: number): SharedRangeChunk | undefined;
+  offer(number: number, shared: SharedRangeChunk): void;
   /** Must be called once, when the stream ends. */
   readonly leave: () => void;
 }
 
-interface Group {
+interface ChunkGroup {
   streams: number;
   bytes: number;
-  readonly chunks: Map<number, SharedChunk>;
+  readonly chunks: Map<number, SharedRangeChunk>;
 }
 
-export class SharedChunks {
-  readonly #groups = new Map<string, Group>();
+export class RangeChunkCache {
+  readonly #groups = new Map<string, ChunkGroup>();
   #bytes = 0;
 
   /** @param list  equal for streams whose chunks are equal */
-  join(list: string): Sharing {
+  join(list: string): ChunkCacheHandle {
     const group = this.#groups.get(list) ?? { streams: 0, bytes: 0, chunks: new Map() };
     this.#groups.set(list, group);
     group.streams++;
@@ -42,7 +42,7 @@ export class SharedChunks {
       get: (number) => group.chunks.get(number),
       offer: (number, shared) => {
         const { bytes } = shared.chunk;
-        if (group.streams < 2 || group.chunks.has(number) || this.#bytes + bytes > sharedBytesMax) return;
+        if (group.streams < 2 || group.chunks.has(number) || this.#bytes + bytes > sharedChunkBytesMax) return;
         group.chunks.set(number, shared);
         group.bytes += bytes;
         this.#bytes += bytes;

@@ -5,10 +5,10 @@
  * --max-request-bytes, the next one has twice as many keys; after one above twice that, half as
  * many.
  */
-import { RowGather } from '../../../store/row-gather.ts';
-import type { RowWalk } from '../../mvcc/row-walk.ts';
-import { keyOnlyRow } from '../../txn/row-fields.ts';
-import type { Sharing } from './shared-chunks.ts';
+import { RangeRowCollector } from '../../../store/row-gather.ts';
+import type { ResumableRangeWalk } from '../../mvcc/row-walk.ts';
+import { stripValueAndLease } from '../../txn/row-fields.ts';
+import type { ChunkCacheHandle } from './shared-chunks.ts';
 
 const firstChunkKeys = 10;
 /** Largest chunk when the client's limit is negative. */
@@ -16,7 +16,7 @@ const oneChunkKeysMax = 10_000;
 /** Rows between two looks at the clock: they take 0.05 ms, or 10 ms if each has the largest size. */
 const rowsPerStep = 16;
 
-export interface Chunk {
+export interface RangeStreamChunk {
   /** The rows as fields of a RangeResponse. */
   readonly parts: readonly Uint8Array[];
   readonly rows: number;
@@ -24,17 +24,17 @@ export interface Chunk {
   readonly isLast: boolean;
 }
 
-export interface Rows {
+export interface RangeRowSource {
   /** Appends up to `rowsMax` rows, and perhaps none. @returns false at their end */
-  read(into: RowGather, rowsMax: number): boolean;
+  read(into: RangeRowCollector, rowsMax: number): boolean;
   /** Returns the chunk with this number if another stream has read it, and moves past its rows. */
-  known?(number: number): Chunk | undefined;
+  known?(number: number): RangeStreamChunk | undefined;
   /** Offers the chunk that was just read to other streams. */
-  offer?(number: number, chunk: Chunk): void;
+  offer?(number: number, chunk: RangeStreamChunk): void;
 }
 
-export interface StreamChunksOptions {
-  readonly rows: Rows;
+export interface RangeStreamChunkerOptions {
+  readonly rows: RangeRowSource;
   /** The number of rows to send. */
   readonly wanted: number;
   /** The limit in the request. A negative one means none, for chunks as well. */
@@ -42,23 +42,23 @@ export interface StreamChunksOptions {
   readonly targetBytes: number;
 }
 
-export class StreamChunks {
-  readonly #options: StreamChunksOptions;
-  #gathered: RowGather | undefined;
+export class RangeStreamChunker {
+  readonly #options: RangeStreamChunkerOptions;
+  #gathered: RangeRowCollector | undefined;
   #number = 0;
   #keys: number;
   /** Rows that are in no complete chunk yet. */
   rowsLeft: number;
 
-  constructor(options: StreamChunksOptions) {
+  constructor(options: RangeStreamChunkerOptions) {
     const { wanted, limit } = options;
     this.#options = options;
     this.#keys = limit < 0 && wanted <= oneChunkKeysMax ? wanted : firstChunkKeys;
     this.rowsLeft = wanted;
   }
 
-  /** Reads a few rows. @returns their chunk if it is complete. @throws like `RowWalk.next` */
-  step(): Chunk | undefined {
+  /** Reads a few rows. @returns their chunk if it is complete. @throws like `ResumableRangeWalk.next` */
+  step(): RangeStreamChunk | undefined {
     const { rows, targetBytes } = this.#options;
     const chunk = (this.#gathered === undefined ? rows.known?.(this.#number) : undefined) ?? this.#read();
     if (chunk === undefined) return undefined;
@@ -69,9 +69,9 @@ export class StreamChunks {
     return chunk;
   }
 
-  #read(): Chunk | undefined {
+  #read(): RangeStreamChunk | undefined {
     const { rows } = this.#options;
-    const gathered = (this.#gathered ??= new RowGather());
+    const gathered = (this.#gathered ??= new RangeRowCollector());
     const keys = Math.min(this.#keys, this.rowsLeft);
     const isEnd = keys > 0 && !rows.read(gathered, Math.min(keys - gathered.count, rowsPerStep));
     if (!isEnd && gathered.count < keys) return undefined;
@@ -83,13 +83,13 @@ export class StreamChunks {
 }
 
 /** The rows of the store, in the order of keys. */
-export function walkedRows(walk: RowWalk, keysOnly: boolean, sharing: Sharing): Rows {
+export function storeRowSource(walk: ResumableRangeWalk, keysOnly: boolean, sharing: ChunkCacheHandle): RangeRowSource {
   const nextKey = (): Uint8Array | undefined => {
     const row = walk.next();
-    return row === undefined ? undefined : keyOnlyRow(row);
+    return row === undefined ? undefined : stripValueAndLease(row);
   };
   return {
-    read: (into, rowsMax) => (keysOnly ? addEach(nextKey, into, rowsMax) || walk.isPaused : walk.gather(into, rowsMax)),
+    read: (into, rowsMax) => (keysOnly ? appendRows(nextKey, into, rowsMax) || walk.isPaused : walk.gather(into, rowsMax)),
     known(number) {
       const shared = sharing.get(number);
       if (shared !== undefined) walk.skipTo(shared.nextKey);
@@ -100,13 +100,13 @@ export function walkedRows(walk: RowWalk, keysOnly: boolean, sharing: Sharing): 
 }
 
 /** Rows that are in memory. */
-export function listedRows(list: readonly Uint8Array[]): Rows {
+export function arrayRowSource(list: readonly Uint8Array[]): RangeRowSource {
   const rows = list.values();
-  return { read: (into, rowsMax) => addEach(() => rows.next().value, into, rowsMax) };
+  return { read: (into, rowsMax) => appendRows(() => rows.next().value, into, rowsMax) };
 }
 
 /** @returns false if `next` gave fewer rows than `rowsMax` */
-function addEach(next: () => Uint8Array | undefined, into: RowGather, rowsMax: number): boolean {
+function appendRows(next: () => Uint8Array | undefined, into: RangeRowCollector, rowsMax: number): boolean {
   for (let i = 0; i < rowsMax; i++) {
     const row = next();
     if (row === undefined) return false;

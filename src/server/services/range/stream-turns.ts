@@ -11,11 +11,11 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 /** Time for all streams together in one turn of the event loop, ms. */
 const turnMs = 4;
 /** A stream that has waited this long may send a chunk before shorter ones, ms. */
-export const starvedMs = 1000;
+export const streamStarvationMs = 1000;
 /** Pause before the next look while streams wait for their connection, ms. */
-const parkedMs = 5;
+const blockedPollMs = 5;
 
-export interface Streaming {
+export interface ScheduledRangeStream {
   /** Shared by the streams of one connection; undefined without a connection. */
   readonly connection: object | undefined;
   readonly rowsLeft: number;
@@ -30,9 +30,9 @@ export interface Streaming {
   step(): void;
 }
 
-export class StreamTurns {
+export class RangeStreamScheduler {
   readonly #clock: Clock;
-  #streams: Streaming[] = [];
+  #streams: ScheduledRangeStream[] = [];
   #isDeferred = false;
   /** Whether a starved stream went first in the last turn. */
   #hadStarved = false;
@@ -42,7 +42,7 @@ export class StreamTurns {
     this.#clock = clock;
   }
 
-  add(stream: Streaming): void {
+  add(stream: ScheduledRangeStream): void {
     this.#streams.push(stream);
     this.wake();
   }
@@ -59,7 +59,7 @@ export class StreamTurns {
     // Starved streams must not take every turn from short lists: among hundreds, some always are.
     const starved = this.#hadStarved ? undefined : this.#mostStarved();
     this.#hadStarved = starved !== undefined;
-    const rank = (s: Streaming): number => (s === starved ? -1 : s.rowsLeft);
+    const rank = (s: ScheduledRangeStream): number => (s === starved ? -1 : s.rowsLeft);
     this.#isDeferred = false;
     this.#streams = this.#streams.filter((s) => s.state !== 'over').sort((a, b) => rank(a) - rank(b));
     // More chunks would only share such a connection with the one that is on its way.
@@ -77,16 +77,16 @@ export class StreamTurns {
       if (stream.state === 'sending') taken.add(stream.connection);
     }
     // Nothing tells when a client stops reading the stream that has the connection.
-    if (isAnyParked) this.#parked ??= clock.after(parkedMs, this.#lookAgain);
+    if (isAnyParked) this.#parked ??= clock.after(blockedPollMs, this.#recheck);
   };
 
-  #mostStarved(): Streaming | undefined {
-    let oldest: Streaming | undefined;
+  #mostStarved(): ScheduledRangeStream | undefined {
+    let oldest: ScheduledRangeStream | undefined;
     for (const s of this.#streams) if (s.state === 'ready' && s.readySinceMs < (oldest?.readySinceMs ?? Infinity)) oldest = s;
-    return oldest !== undefined && this.#clock.mono() - oldest.readySinceMs >= starvedMs ? oldest : undefined;
+    return oldest !== undefined && this.#clock.mono() - oldest.readySinceMs >= streamStarvationMs ? oldest : undefined;
   }
 
-  readonly #lookAgain = (): void => {
+  readonly #recheck = (): void => {
     this.#parked = undefined;
     this.wake();
   };

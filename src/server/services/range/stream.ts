@@ -6,7 +6,7 @@
  * does not grow with the range. If that revision is compacted meanwhile, the stream ends with
  * "compacted".
  */
-import { latin1 } from '../../../base/bytes.ts';
+import { bytesToLatin1 } from '../../../base/bytes.ts';
 import { varintSize, writeVarint } from '../../../base/varint.ts';
 import {
   RangeRequest_SortOrder,
@@ -16,42 +16,42 @@ import {
 } from '../../../api/gen/etcdserverpb.ts';
 import { KV } from '../../../api/gen/methods.ts';
 import { errors, type Status } from '../../../api/status.ts';
-import { failpointThen } from '../../../base/failpoint.ts';
-import type { Turns, Work } from '../../../base/turns.ts';
+import { failpointWithCallback } from '../../../base/failpoint.ts';
+import type { CooperativeScheduler, CooperativeTask } from '../../../base/turns.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
-import { checkRange } from '../../txn/checks.ts';
+import { checkRangeRequest } from '../../txn/checks.ts';
 import type { RangeResult } from '../../mvcc/types.ts';
-import { storeRange } from '../../../store/key-ranges.ts';
-import { encodeTail, rangeAnswerSteps, rangeQuery } from '../../txn/range.ts';
+import { toStoreKeyRange } from '../../../store/key-ranges.ts';
+import { encodeRangeResponseTail, buildRangeResponseSteps, toRangeQuery } from '../../txn/range.ts';
 import type { ServiceContext } from '../context.ts';
-import type { StreamRequest, StreamScope } from '../stream-scope.ts';
-import { revisionStatus, thrownRevisionStatus } from '../../txn/revision-status.ts';
-import { beginRangeStream } from '../../observe/work-spans.ts';
-import { everyStep, whileWanted } from './large-answer.ts';
-import { SharedChunks } from './shared-chunks.ts';
-import { type Chunk, listedRows, StreamChunks, walkedRows } from './stream-chunks.ts';
-import { type Streaming, StreamTurns } from './stream-turns.ts';
+import type { GuardedStreamRequest, StreamCallScope } from '../stream-scope.ts';
+import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-status.ts';
+import { beginRangeStreamSpan } from '../../observe/work-spans.ts';
+import { pauseEveryStep, runStepsUntilCancelled } from './large-answer.ts';
+import { RangeChunkCache } from './shared-chunks.ts';
+import { type RangeStreamChunk, arrayRowSource, RangeStreamChunker, storeRowSource } from './stream-chunks.ts';
+import { type ScheduledRangeStream, RangeStreamScheduler } from './stream-turns.ts';
 
-type Scope = StreamScope<RangeRequest, RangeStreamResponse>;
+type RangeStreamScope = StreamCallScope<RangeRequest, RangeStreamResponse>;
 
 /** What all streams of a member share. */
-interface Streams {
+interface RangeStreamContext {
   readonly context: ServiceContext;
-  readonly work: Turns;
-  readonly turns: StreamTurns;
-  readonly shared: SharedChunks;
+  readonly work: CooperativeScheduler;
+  readonly turns: RangeStreamScheduler;
+  readonly shared: RangeChunkCache;
 }
 
 /** @param work  schedules the sorting of rows */
-export function registerRangeStream(context: ServiceContext, work: Turns): void {
-  const streams = { context, work, turns: new StreamTurns(context.member.clock), shared: new SharedChunks() };
+export function registerRangeStream(context: ServiceContext, work: CooperativeScheduler): void {
+  const streams = { context, work, turns: new RangeStreamScheduler(context.member.clock), shared: new RangeChunkCache() };
   context.stream(KV.rangeStream, (scope) => {
-    scope.onRequest = (request) => start(streams, scope, request);
+    scope.onRequest = (request) => startRangeStream(streams, scope, request);
   });
 }
 
-function refused(r: RangeRequest): Status | undefined {
-  const bad = checkRange(r);
+function checkStreamRequest(r: RangeRequest): Status | undefined {
+  const bad = checkRangeRequest(r);
   if (bad !== undefined) return bad;
   const { sortOrder, sortTarget } = r;
   if (
@@ -64,9 +64,9 @@ function refused(r: RangeRequest): Status | undefined {
   return undefined;
 }
 
-function start(streams: Streams, scope: Scope, asked: StreamRequest<RangeRequest>): void {
+function startRangeStream(streams: RangeStreamContext, scope: RangeStreamScope, asked: GuardedStreamRequest<RangeRequest>): void {
   const { member } = streams.context;
-  const bad = asked.shape(refused);
+  const bad = asked.shape(checkStreamRequest);
   if (bad !== undefined) return scope.fail(bad);
   const read = (error: Status | undefined): void => {
     if (scope.over) return;
@@ -74,33 +74,33 @@ function start(streams: Streams, scope: Scope, asked: StreamRequest<RangeRequest
     const request = asked.open();
     if (request === undefined) return;
     const { span } = scope.call;
-    if (span !== undefined) beginRangeStream(span, request);
-    const range = storeRange(request.key, request.rangeEnd);
+    if (span !== undefined) beginRangeStreamSpan(span, request);
+    const range = toStoreKeyRange(request.key, request.rangeEnd);
     member.kv.rangeSliced({ ...range, rev: request.revision, limit: 0, countOnly: true }, scope.call, (failed, result) => {
       if (scope.over) return;
-      if (failed !== undefined) return scope.fail(revisionStatus(failed));
+      if (failed !== undefined) return scope.fail(revisionErrorStatus(failed));
       if (result === undefined) return;
       const rev = request.revision > 0 ? request.revision : result.rev;
       if (request.sortTarget !== RangeRequest_SortTarget.KEY && !request.countOnly) {
         const at = { headerRev: result.rev, info: asked.info };
-        member.kv.rangeSliced({ ...rangeQuery(request), rev }, scope.call, (refused, rows) => {
+        member.kv.rangeSliced({ ...toRangeQuery(request), rev }, scope.call, (refused, rows) => {
           if (scope.over) return;
-          if (refused !== undefined) scope.fail(revisionStatus(refused));
+          if (refused !== undefined) scope.fail(revisionErrorStatus(refused));
           else if (rows !== undefined) streams.work.run(sendSorted(streams, scope, request, rows, at));
         });
         return;
       }
       const wanted = request.countOnly ? 0 : request.limit > 0 ? Math.min(request.limit, result.count) : result.count;
       const { keysOnly, limit } = request;
-      const sharing = streams.shared.join(JSON.stringify([rev, wanted, limit, keysOnly, latin1(request.key), latin1(request.rangeEnd)]));
-      scope.onOver(sharing.leave);
-      const rows = walkedRows(member.kv.walk(range, rev), keysOnly, sharing);
+      const sharing = streams.shared.join(JSON.stringify([rev, wanted, limit, keysOnly, bytesToLatin1(request.key), bytesToLatin1(request.rangeEnd)]));
+      scope.onStreamEnd(sharing.leave);
+      const rows = storeRowSource(member.kv.walk(range, rev), keysOnly, sharing);
       new RangeStreamJob(streams, scope, {
         info: asked.info,
         headerRev: result.rev,
         count: result.count,
         more: !request.countOnly && wanted < result.count,
-        chunks: new StreamChunks({ rows, wanted, limit, targetBytes: member.config.maxRequestBytes }),
+        chunks: new RangeStreamChunker({ rows, wanted, limit, targetBytes: member.config.maxRequestBytes }),
       }).begin();
     });
   };
@@ -114,22 +114,22 @@ function start(streams: Streams, scope: Scope, asked: StreamRequest<RangeRequest
  * keys are repeated or missing.)
  */
 function* sendSorted(
-  streams: Streams,
-  scope: Scope,
+  streams: RangeStreamContext,
+  scope: RangeStreamScope,
   request: RangeRequest,
   result: RangeResult,
-  at: Pick<Plan, 'headerRev' | 'info'>,
-): Work {
-  const answer = yield* whileWanted(rangeAnswerSteps(request, result, everyStep), () => !scope.over);
+  at: Pick<RangeStreamPlan, 'headerRev' | 'info'>,
+): CooperativeTask {
+  const answer = yield* runStepsUntilCancelled(buildRangeResponseSteps(request, result, pauseEveryStep), () => !scope.over);
   if (answer === undefined) return;
   const { kvs, more, count } = answer;
   const targetBytes = streams.context.member.config.maxRequestBytes;
-  const chunks = new StreamChunks({ rows: listedRows(kvs), wanted: kvs.length, limit: request.limit, targetBytes });
+  const chunks = new RangeStreamChunker({ rows: arrayRowSource(kvs), wanted: kvs.length, limit: request.limit, targetBytes });
   new RangeStreamJob(streams, scope, { ...at, count, more, chunks }).begin();
 }
 
 /** RangeStreamResponse { 1 range_response } */
-function framed(parts: readonly Uint8Array[]): Uint8Array[] {
+function frameStreamResponse(parts: readonly Uint8Array[]): Uint8Array[] {
   let bytes = 0;
   for (const p of parts) bytes += p.length;
   const outer = Buffer.allocUnsafe(1 + varintSize(bytes));
@@ -138,25 +138,25 @@ function framed(parts: readonly Uint8Array[]): Uint8Array[] {
   return [outer, ...parts];
 }
 
-interface Plan {
+interface RangeStreamPlan {
   readonly info: AuthInfo | undefined;
   /** The store's revision when the stream began. */
   readonly headerRev: number;
   readonly count: number;
   readonly more: boolean;
-  readonly chunks: StreamChunks;
+  readonly chunks: RangeStreamChunker;
 }
 
-class RangeStreamJob implements Streaming {
+class RangeStreamJob implements ScheduledRangeStream {
   readonly #context: ServiceContext;
-  readonly #scope: Scope;
-  readonly #turns: StreamTurns;
-  readonly #plan: Plan;
+  readonly #scope: RangeStreamScope;
+  readonly #turns: RangeStreamScheduler;
+  readonly #plan: RangeStreamPlan;
   /** Whether a chunk waits for a failpoint, or for the client. */
-  #waits = false;
+  #isWaiting = false;
   readySinceMs: number;
 
-  constructor({ context, turns }: Streams, scope: Scope, plan: Plan) {
+  constructor({ context, turns }: RangeStreamContext, scope: RangeStreamScope, plan: RangeStreamPlan) {
     this.#context = context;
     this.#scope = scope;
     this.#turns = turns;
@@ -167,10 +167,10 @@ class RangeStreamJob implements Streaming {
   /** Sends a short range at once, and leaves a longer one to its turns. */
   begin(): void {
     const scope = this.#scope;
-    scope.call.onDrain = () => this.#goOn();
+    scope.call.onDrain = () => this.#resume();
     this.step();
     if (scope.over) return;
-    scope.onOver(() => this.#turns.wake());
+    scope.onStreamEnd(() => this.#turns.wake());
     this.#turns.add(this);
   }
 
@@ -182,9 +182,9 @@ class RangeStreamJob implements Streaming {
     return this.#plan.chunks.rowsLeft;
   }
 
-  get state(): Streaming['state'] {
+  get state(): ScheduledRangeStream['state'] {
     if (this.#scope.over) return 'over';
-    if (!this.#waits) return 'ready';
+    if (!this.#isWaiting) return 'ready';
     return this.#scope.call.waitsForConnection === true ? 'sending' : 'held';
   }
 
@@ -192,32 +192,32 @@ class RangeStreamJob implements Streaming {
     try {
       const chunk = this.#plan.chunks.step();
       if (chunk === undefined) return;
-      const stale = chunk.isLast ? this.#context.staleAuth(this.#plan.info) : undefined;
+      const stale = chunk.isLast ? this.#context.recheckAuth(this.#plan.info) : undefined;
       if (stale === undefined) this.#pass(chunk);
       else this.#scope.fail(stale);
     } catch (error) {
-      this.#scope.fail(thrownRevisionStatus(error));
+      this.#scope.fail(readErrorStatusOrThrow(error));
     }
   }
 
-  #pass(chunk: Chunk): void {
-    this.#waits = true;
-    failpointThen('beforeRangeStreamChunk', () => {
+  #pass(chunk: RangeStreamChunk): void {
+    this.#isWaiting = true;
+    failpointWithCallback('beforeRangeStreamChunk', () => {
       if (this.#scope.over) return;
       const hasRoom = this.#send(chunk);
       if (chunk.isLast) this.#scope.end();
-      else if (hasRoom) this.#goOn();
+      else if (hasRoom) this.#resume();
     });
   }
 
-  #goOn(): void {
-    this.#waits = false;
+  #resume(): void {
+    this.#isWaiting = false;
     this.readySinceMs = this.#context.member.clock.mono();
     this.#turns.wake();
   }
 
-  #send({ parts, isLast }: Chunk): boolean {
+  #send({ parts, isLast }: RangeStreamChunk): boolean {
     const { headerRev, more, count } = this.#plan;
-    return this.#scope.call.sendEncoded(framed(isLast ? [this.#context.header(headerRev), ...parts, ...encodeTail(more, count)] : parts));
+    return this.#scope.call.sendEncoded(frameStreamResponse(isLast ? [this.#context.header(headerRev), ...parts, ...encodeRangeResponseTail(more, count)] : parts));
   }
 }

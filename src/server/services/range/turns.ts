@@ -5,14 +5,14 @@
  * memory.
  */
 import type { Clock } from '../../../base/clock.ts';
-import { must } from '../../../base/invariant.ts';
+import { mustExist } from '../../../base/invariant.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
 
 /**
  * Maximum number of long reads in progress. Each has 2 ms in every turn of the event loop, and
  * keeps its rows in memory.
  */
-const atWorkMax = 8;
+const activeReadsMax = 8;
 /**
  * Maximum number of large reads in progress per connection. Ranges with a small limit do not count.
  */
@@ -23,11 +23,11 @@ const turnMs = 4;
  * Waiting reads that are checked in one turn, and the pause before the next check when their
  * connections accepted no data, ms.
  */
-const looksPerTurn = 1024;
-const parkedMs = 5;
+const checksPerTurn = 1024;
+const blockedPollMs = 5;
 
 /** A call that waits for its turn to read. */
-export interface Read {
+export interface ScheduledRead {
   readonly call: Pick<UnaryCall, 'cancelled' | 'congested' | 'connectionLoad'> | undefined;
   /** Whether it counts among the reads in progress. */
   counted: boolean;
@@ -38,11 +38,11 @@ export interface Read {
   ended(): void;
 }
 
-export class ReadTurns {
+export class ReadScheduler {
   readonly #clock: Clock;
-  #atWork = 0;
+  #active = 0;
   /** Oldest first, starting at `#at`. */
-  #waiting: Read[] = [];
+  #waiting: ScheduledRead[] = [];
   #at = 0;
   /** When the time for reads in this turn is up; −∞ between turns. */
   #turnEndsMs = -Infinity;
@@ -58,15 +58,15 @@ export class ReadTurns {
   }
 
   /** Starts `read` in this turn, or when there is room. */
-  enter(read: Read): void {
+  enter(read: ScheduledRead): void {
     if (mustWait(read) || !this.#mayStart()) {
       this.#waiting.push(read);
       this.#pumpSoon(0);
     } else this.#start(read);
   }
 
-  #start(read: Read): void {
-    this.#atWork++;
+  #start(read: ScheduledRead): void {
+    this.#active++;
     read.counted = true;
     const load = read.call?.connectionLoad;
     if (load !== undefined) load.largeReads++;
@@ -79,7 +79,7 @@ export class ReadTurns {
   }
 
   #mayStart(): boolean {
-    if (this.#atWork >= atWorkMax) return false;
+    if (this.#active >= activeReadsMax) return false;
     const now = this.#clock.mono();
     if (this.#turnEndsMs === -Infinity) {
       this.#turnEndsMs = now + turnMs;
@@ -89,11 +89,11 @@ export class ReadTurns {
   }
 
   #startWaiting(): void {
-    let looks = Math.min(this.#waiting.length - this.#at, looksPerTurn);
+    let looks = Math.min(this.#waiting.length - this.#at, checksPerTurn);
     let parked = 0;
     for (; looks > 0; looks--) {
-      const read = this.#waiting[this.#at] as Read;
-      const call = must(read.call, 'a read that waits has its call');
+      const read = this.#waiting[this.#at] as ScheduledRead;
+      const call = mustExist(read.call, 'a read that waits has its call');
       if (call.cancelled) this.end(read);
       else if (mustWait(read)) {
         this.#waiting.push(read);
@@ -102,11 +102,11 @@ export class ReadTurns {
       else break;
       this.#at++;
     }
-    if (this.#at === this.#waiting.length || this.#at > looksPerTurn) {
+    if (this.#at === this.#waiting.length || this.#at > checksPerTurn) {
       this.#waiting.splice(0, this.#at);
       this.#at = 0;
     }
-    if (this.#waiting.length > 0) this.#pumpSoon(parked > 0 || this.#atWork >= atWorkMax ? parkedMs : 0);
+    if (this.#waiting.length > 0) this.#pumpSoon(parked > 0 || this.#active >= activeReadsMax ? blockedPollMs : 0);
   }
 
   /** Schedules the next check at the end of this turn, or after some ms. */
@@ -118,12 +118,12 @@ export class ReadTurns {
   }
 
   /** Passes the place of `read` on to the next one. */
-  end(read: Read): void {
+  end(read: ScheduledRead): void {
     // It has already ended, because a later step failed.
     if (read.call === undefined) return;
     if (read.counted) {
       read.counted = false;
-      this.#atWork--;
+      this.#active--;
       const load = read.call?.connectionLoad;
       if (load !== undefined) load.largeReads--;
     }
@@ -132,7 +132,7 @@ export class ReadTurns {
 }
 
 /** Whether the call's connection already has enough unsent data or large reads. */
-function mustWait({ call, boundless }: Read): boolean {
+function mustWait({ call, boundless }: ScheduledRead): boolean {
   if (call?.congested === true) return true;
   const load = call?.connectionLoad;
   return boundless && load !== undefined && (load.isFull === true || load.largeReads >= largeReadsMax);

@@ -5,16 +5,16 @@
 import type { TxnRequest, TxnResponse } from '../../../api/gen/etcdserverpb.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { must } from '../../../base/invariant.ts';
-import type { Turns, Work } from '../../../base/turns.ts';
+import { mustExist } from '../../../base/invariant.ts';
+import type { CooperativeScheduler, CooperativeTask } from '../../../base/turns.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
 import { CompactedError, type RangeQuery, type RangeResult } from '../../mvcc/types.ts';
-import { countsAsTxn, readTxnSteps, type TxnOutcome } from '../../txn/execute.ts';
-import { thrownRevisionStatus } from '../../txn/revision-status.ts';
-import { noPause, toEnd, type Pace, type Steps } from '../../txn/steps.ts';
+import { countsInTxnMetric, executeReadTxnSteps, type TxnOutcome } from '../../txn/execute.ts';
+import { readErrorStatusOrThrow } from '../../txn/revision-status.ts';
+import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
-import { everyStep, whileWanted } from './large-answer.ts';
-import type { Read, ReadTurns } from './turns.ts';
+import { pauseEveryStep, runStepsUntilCancelled } from './large-answer.ts';
+import type { ScheduledRead, ReadScheduler } from './turns.ts';
 
 /**
  * How often the transaction starts again at the newest revision, when its own was compacted
@@ -22,54 +22,54 @@ import type { Read, ReadTurns } from './turns.ts';
  */
 const attemptsMax = 5;
 /** Compares and operations on single keys that run in one turn; each takes some microseconds. */
-const operationsAtOnce = 256;
+const operationsPerTurn = 256;
 
-export interface TxnReadOptions {
+export interface ReadOnlyTxnJobOptions {
   readonly context: ServiceContext;
-  readonly turns: ReadTurns;
-  readonly work: Turns;
+  readonly turns: ReadScheduler;
+  readonly work: CooperativeScheduler;
   readonly call: UnaryCall<TxnRequest, TxnResponse>;
   readonly info: AuthInfo | undefined;
 }
 
-interface Answered extends TxnOutcome {
+interface TxnReadResult extends TxnOutcome {
   readonly rev: number;
 }
 
-export class TxnRead implements Read {
+export class ReadOnlyTxnJob implements ScheduledRead {
   call: UnaryCall<TxnRequest, TxnResponse> | undefined;
   counted = false;
   readonly boundless: boolean;
-  readonly #options: TxnReadOptions;
+  readonly #options: ReadOnlyTxnJobOptions;
 
-  constructor(options: TxnReadOptions) {
+  constructor(options: ReadOnlyTxnJobOptions) {
     const { call } = options;
     const { compare, success, failure } = call.request;
     this.#options = options;
     this.call = call;
     this.boundless =
-      compare.length + success.length + failure.length > operationsAtOnce ||
+      compare.length + success.length + failure.length > operationsPerTurn ||
       compare.some((c) => c.rangeEnd.length > 0) ||
       [...success, ...failure].some((op) => (op.requestRange?.rangeEnd.length ?? 0) > 0);
   }
 
   run(): void {
-    if (this.boundless) this.#options.work.run(this.#inTurns());
-    else this.#answer(toEnd(this.#read(noPause)));
+    if (this.boundless) this.#options.work.run(this.#runInSlices());
+    else this.#respond(runStepsToCompletion(this.#read(unlimitedTimeSlice)));
   }
 
   ended(): void {
     this.call = undefined;
   }
 
-  *#inTurns(): Work {
+  *#runInSlices(): CooperativeTask {
     const { call, turns } = this.#options;
-    const answered = yield* whileWanted(this.#read(everyStep), () => !call.cancelled);
+    const answered = yield* runStepsUntilCancelled(this.#read(pauseEveryStep), () => !call.cancelled);
     if (answered === undefined) turns.end(this);
-    else this.#answer(answered);
+    else this.#respond(answered);
   }
 
-  *#read(pace: Pace): Steps<Answered> {
+  *#read(pace: TimeSliceBudget): PausableSteps<TxnReadResult> {
     const { context, call } = this.#options;
     const { kv, lessor } = context.member;
     for (let attempt = 1; ; attempt++) {
@@ -80,22 +80,22 @@ export class TxnRead implements Read {
         compactRev: kv.compactRev,
         hasLease: (id: bigint) => lessor.has(id),
         counted: (operations: number) => {
-          if (countsAsTxn(operations)) kv.stats.txns++;
+          if (countsInTxnMetric(operations)) kv.stats.txns++;
         },
       };
       try {
-        return { ...(yield* readTxnSteps({ range }, call.request, scope, pace)), rev };
+        return { ...(yield* executeReadTxnSteps({ range }, call.request, scope, pace)), rev };
       } catch (error) {
         if (error instanceof CompactedError && attempt < attemptsMax) continue;
-        return { error: thrownRevisionStatus(error), body: emptyBytes, rev };
+        return { error: readErrorStatusOrThrow(error), body: emptyBytes, rev };
       }
     }
   }
 
-  #answer({ error, body, rev }: Answered): void {
+  #respond({ error, body, rev }: TxnReadResult): void {
     const { context, turns, info } = this.#options;
-    const call = must(this.call, 'a read at work has its call');
-    const failed = error ?? context.staleAuth(info);
+    const call = mustExist(this.call, 'a read at work has its call');
+    const failed = error ?? context.recheckAuth(info);
     turns.end(this);
     if (failed === undefined) call.replyEncoded([context.header(rev), body]);
     else call.fail(failed);

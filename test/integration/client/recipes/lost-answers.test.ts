@@ -1,20 +1,20 @@
 // Members that carry a write out and go away before they have answered: nothing hangs on a session that nobody knows of, and nothing is skipped.
 import { expect, it } from 'vitest';
 import type { MethodDef } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
 import { Client, Queue, runPeriodically, Session, Topic } from '../../../../src/client/index.ts';
-import { PassLayer } from '../../../../src/client/layer.ts';
+import { PassThroughLayer } from '../../../../src/client/layer.ts';
 import type { CallOptions } from '../../../../src/wire/channel.ts';
 import { memberForEach } from '../../../support/own-member.ts';
 
 /** Loses the answer to the next transaction that writes such a key. */
-class Lossy extends PassLayer {
+class Lossy extends PassThroughLayer {
   lose: RegExp | undefined;
   lost = 0;
 
-  override async call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options?: CallOptions): Promise<Res> {
+  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
     const answer = await super.call(method, request, options);
     const { success = [] } = request as { success?: { requestPut?: { key: Uint8Array }; requestDeleteRange?: { key: Uint8Array } }[] };
     const written = success.map(({ requestPut, requestDeleteRange }) => String((requestPut ?? requestDeleteRange)?.key ?? ''));

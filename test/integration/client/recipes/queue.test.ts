@@ -86,7 +86,7 @@ describe('priority queue', () => {
 });
 
 it('an item that appeared while the revision was compacted is found', async () => {
-  const { changed } = await import('../../../../src/client/recipes/keys.ts');
+  const { waitForKeyEvent } = await import('../../../../src/client/recipes/keys.ts');
   const revision = (await client.put('a', '1')).header?.revision ?? 0;
   await client.put('a', '2');
   await client.put('a', '3');
@@ -97,7 +97,7 @@ it('an item that appeared while the revision was compacted is found', async () =
       () => true,
     ),
   );
-  await changed(client, [{ key: Buffer.from('a'), type: 'put' }], revision);
+  await waitForKeyEvent(client, [{ key: Buffer.from('a'), type: 'put' }], revision);
 });
 
 it('two who take at once have an item each', async () => {

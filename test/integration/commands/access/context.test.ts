@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Cluster, KV } from '../../../../src/api/gen/methods.ts';
 import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
-import { changeContexts, type Contexts, readContexts } from '../../../../src/commands/cli/contexts.ts';
+import { updateContextsFile, type CliContextsConfig, readContexts } from '../../../../src/commands/cli/contexts.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 
@@ -30,8 +30,8 @@ const place = (): string => `--endpoints=${desk.member.endpoints.join(',')}`;
 it('contexts that are added side by side are all kept', async () => {
   const env = { XDG_CONFIG_HOME: home };
   const names = Array.from({ length: 12 }, (_, i) => `c${i}`);
-  const add = (name: string): Promise<Contexts> =>
-    changeContexts(env, (before) => ({ ...before, all: new Map(before.all).set(name, { name, protected: false, flags: new Map() }) }));
+  const add = (name: string): Promise<CliContextsConfig> =>
+    updateContextsFile(env, (before) => ({ ...before, all: new Map(before.all).set(name, { name, protected: false, flags: new Map() }) }));
   await Promise.all(names.map(add));
   expect([...readContexts(env).all.keys()].sort()).toEqual([...names].sort());
   expect(readdirSync(folder)).toEqual(['contexts.json']);

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import { Folder } from '../../../../src/commands/backup/folder.ts';
+import { DirectoryStorage } from '../../../../src/commands/backup/folder.ts';
 import * as confirm from '../../../../src/commands/cli/confirm.ts';
 import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { reference, run, scratch } from '../../../support/member.ts';
@@ -100,8 +100,8 @@ it('list fails when something is there, and nothing of it can be read', async ()
 it('verify passes over what is removed while it reads, unless nothing is left', async () => {
   const [first, second] = [await made('gone'), await made('gone')];
   let goes = [first.name];
-  const { open } = Folder.prototype;
-  const opened = vi.spyOn(Folder.prototype, 'open').mockImplementation(async function (this: Folder, name) {
+  const { open } = DirectoryStorage.prototype;
+  const opened = vi.spyOn(DirectoryStorage.prototype, 'open').mockImplementation(async function (this: DirectoryStorage, name) {
     if (goes.includes(name)) for (const one of [name.replace(/db$/, 'json'), name]) await this.remove(one);
     return open.call(this, name);
   });
@@ -342,7 +342,7 @@ describe('old ones', () => {
 it('an old backup stays when the later one goes while the user decides', async () => {
   const first = await made('decided');
   const second = await made('decided');
-  const ask = vi.spyOn(confirm, 'mayProceed').mockImplementation(async () => {
+  const ask = vi.spyOn(confirm, 'confirmWithPreview').mockImplementation(async () => {
     for (const end of ['json', 'db']) rmSync(join(at('decided'), second.name.replace(/db$/, end)));
     return true;
   });

@@ -3,11 +3,11 @@ import fs, { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
-import { readCatalogue } from '../../../../src/commands/backup/catalogue.ts';
-import { Folder } from '../../../../src/commands/backup/folder.ts';
-import { digest, makeBackup, type MakeOptions } from '../../../../src/commands/backup/make.ts';
-import type { Place } from '../../../../src/commands/backup/place.ts';
-import { BackupKey } from '../../../../src/commands/backup/sealed-file.ts';
+import { readBackupCatalog } from '../../../../src/commands/backup/catalogue.ts';
+import { DirectoryStorage } from '../../../../src/commands/backup/folder.ts';
+import { hashBackupFile, makeBackup, type MakeBackupOptions } from '../../../../src/commands/backup/make.ts';
+import type { BackupStorage } from '../../../../src/commands/backup/place.ts';
+import { BackupSecretKey } from '../../../../src/commands/backup/sealed-file.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
 import { replace } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
@@ -17,14 +17,14 @@ import { sleep } from '../../../support/wait.mjs';
 const tmp = scratch();
 const disk = new RealDisk();
 let count = 0;
-const newFolder = (): { dir: string; place: Folder } => {
+const newFolder = (): { dir: string; place: DirectoryStorage } => {
   const dir = join(tmp.dir, String(count++));
-  return { dir, place: new Folder(dir, disk, true) };
+  return { dir, place: new DirectoryStorage(dir, disk, true) };
 };
 const text = Buffer.alloc(200_000, 'snapshot');
 const member = { clusterId: 'c1', memberId: 'a', version: '3.7.1' };
 
-function options(place: Place, more: Partial<MakeOptions> = {}): MakeOptions {
+function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): MakeBackupOptions {
   return {
     place,
     key: undefined,
@@ -78,10 +78,10 @@ it('two machines can write the same file at the same moment', async () => {
 class Killed extends Error {}
 
 /** The place as a process sees it that is killed before its n-th change: from then on nothing reaches it. */
-function dying(place: Place, changes: number): { place: Place; dead(): boolean } {
+function dying(place: BackupStorage, changes: number): { place: BackupStorage; dead(): boolean } {
   let left = changes;
   const step = <T>(change: () => Promise<T>): Promise<T> => (left-- > 0 ? change() : Promise.reject(new Killed()));
-  const seen: Place = {
+  const seen: BackupStorage = {
     name: place.name,
     list: () => place.list(),
     stat: (name) => place.stat(name),
@@ -99,7 +99,7 @@ function dying(place: Place, changes: number): { place: Place; dead(): boolean }
 }
 
 /** The place an hour after what is there now was written. */
-function anHourLater(place: Place, dir: string): Place {
+function anHourLater(place: BackupStorage, dir: string): BackupStorage {
   const before = new Set(readdirSync(dir));
   return {
     name: place.name,
@@ -116,7 +116,7 @@ function anHourLater(place: Place, dir: string): Place {
 it('two backups of the same content have two marks, so that neither place revokes that of the other', async () => {
   const timeMs = Date.now();
   const left: bigint[] = [];
-  const take: MakeOptions['take'] = async (write, _restart, mark) => {
+  const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
     left.push(mark);
     write(text);
     return member;
@@ -135,14 +135,14 @@ describe('a backup', () => {
     const { dir, place } = newFolder();
     const { entry } = await makeBackup(options(place));
     expect(entry).toMatchObject({ ...member, revision: 7, bytes: text.length });
-    expect(await digest(await place.open(entry.name))).toEqual({ bytes: entry.bytes, sha256: entry.sha256 });
-    expect((await readCatalogue(place)).entries).toEqual([entry]);
+    expect(await hashBackupFile(await place.open(entry.name))).toEqual({ bytes: entry.bytes, sha256: entry.sha256 });
+    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
     expect(readdirSync(dir)).toHaveLength(2);
   });
 
   it('has the time of its snapshot, not that of the run', async () => {
     const timeMs = Date.UTC(2026, 0, 2);
-    const take: MakeOptions['take'] = async (write) => {
+    const take: MakeBackupOptions['take'] = async (write) => {
       await sleep(50);
       write(text);
       return member;
@@ -172,8 +172,8 @@ describe('a backup', () => {
 
   it('may come from another member after the first one failed', async () => {
     const { place } = newFolder();
-    const key = new BackupKey(Buffer.alloc(32, 1));
-    const take: MakeOptions['take'] = async (write, restart) => {
+    const key = new BackupSecretKey(Buffer.alloc(32, 1));
+    const take: MakeBackupOptions['take'] = async (write, restart) => {
       write(Buffer.alloc(150_000));
       restart();
       write(text);
@@ -181,7 +181,7 @@ describe('a backup', () => {
     };
     const { entry } = await makeBackup(options(place, { take, key }));
     expect(entry.keyId).toBe(key.id);
-    expect((await readCatalogue(place)).entries).toEqual([entry]);
+    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
   });
 
   it('that is cut off anywhere is whole or not listed, and a later one clears what is left', async () => {
@@ -190,7 +190,7 @@ describe('a backup', () => {
       const { dir, place } = newFolder();
       const { place: seen, dead } = dying(place, changes);
       const left: bigint[] = [];
-      const take: MakeOptions['take'] = async (write, _restart, mark) => {
+      const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
         left.push(mark);
         write(text);
         return member;
@@ -199,13 +199,13 @@ describe('a backup', () => {
         if (!(error instanceof Killed)) throw error;
       });
       finished = !dead();
-      const before = await readCatalogue(place);
+      const before = await readBackupCatalog(place);
       expect(before.problems).toEqual([]);
-      for (const e of before.entries) expect(await digest(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
+      for (const e of before.entries) expect(await hashBackupFile(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
       const { marksServed } = await makeBackup(options(anHourLater(place, dir)));
       // The cluster does not keep the lease of a backup that came to nothing.
       expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
-      expect((await readCatalogue(place)).entries).toHaveLength(before.entries.length + 1);
+      expect((await readBackupCatalog(place)).entries).toHaveLength(before.entries.length + 1);
       expect(readdirSync(dir).sort(), `killed before change ${changes}`).toHaveLength(2 * (before.entries.length + 1));
     }
   });
@@ -230,7 +230,7 @@ describe('a backup', () => {
     }
     go();
     const { entry } = await slow;
-    expect((await readCatalogue(place)).entries).toContainEqual(entry);
+    expect((await readBackupCatalog(place)).entries).toContainEqual(entry);
     expect(readdirSync(dir).filter((name) => !/\.(db|json)$/.test(name))).toEqual([]);
   });
 
@@ -248,7 +248,7 @@ describe('a backup', () => {
 
 describe('a backup that others may have seen in the list', () => {
   /** Somebody removes what came before it at once; then the place does not answer any more, or the run is stopped. */
-  const withFaults = (place: Place, fails: (call: 'write' | 'stat' | 'list', name: string) => boolean): Place => {
+  const withFaults = (place: BackupStorage, fails: (call: 'write' | 'stat' | 'list', name: string) => boolean): BackupStorage => {
     let isListed = false;
     const reach = (call: 'write' | 'stat' | 'list', name = ''): void => {
       if (isListed && fails(call, name)) throw new BackupError('the place does not answer');
@@ -272,23 +272,23 @@ describe('a backup that others may have seen in the list', () => {
   it.each(['stat', 'list'])('counts as made when no %s answers after that', async (which) => {
     const { place } = newFolder();
     const { entry } = await makeBackup(options(withFaults(place, (call) => call === which)));
-    expect((await readCatalogue(place)).entries).toEqual([entry]);
+    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
   });
 
   it('stays when nothing says whether it is listed', async () => {
     const { dir, place } = newFolder();
     await expect(makeBackup(options(withFaults(place, () => true)))).rejects.toThrow('the place does not answer');
-    const [made] = (await readCatalogue(place)).entries;
+    const [made] = (await readBackupCatalog(place)).entries;
     expect(made).toBeDefined();
     await makeBackup(options(anHourLater(place, dir)));
-    expect((await readCatalogue(place)).entries).toContainEqual(made);
+    expect((await readBackupCatalog(place)).entries).toContainEqual(made);
     expect(readdirSync(dir)).toHaveLength(4);
   });
 
   it('goes when its data is gone', async () => {
     const { dir, place } = newFolder();
     const seen = withFaults(place, () => false);
-    const stat: Place['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
+    const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
     await expect(makeBackup(options({ ...seen, stat }))).rejects.toThrow('somebody removed');
     expect(readdirSync(dir)).toEqual([]);
   });

@@ -2,14 +2,14 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
-import { hasRoom, leaveMark, removeMarks } from '../../../../src/commands/backup/marks.ts';
-import { markSeconds } from '../../../../src/commands/backup/proof.ts';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import { hasQuotaForMarkerLease, grantMarker, revokeMarkerLeases } from '../../../../src/commands/backup/marks.ts';
+import { markerLeaseTtlSeconds } from '../../../../src/commands/backup/proof.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
-import { root } from '../../../../src/commands/client-commands.ts';
-import { clientOf } from '../../../../src/commands/cluster/each-endpoint.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
+import { createEndpointClient } from '../../../../src/commands/cluster/each-endpoint.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 
 let member: ScriptedMember;
@@ -23,15 +23,15 @@ beforeEach(async () => {
 });
 afterEach(() => member.close());
 
-function invocation(...endpoints: readonly string[]): Invocation {
-  const flags = new Flags(allGlobalFlags);
+function invocation(...endpoints: readonly string[]): CommandInvocation {
+  const flags = new ParsedFlags(allGlobalFlags);
   flags.parse([`--endpoints=${endpoints.join(',')}`]);
-  return new Invocation({ name: 'tsetcd', root, globals: allGlobalFlags, env: {} }, { spec: root, parents: [] }, flags);
+  return new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
 }
 
 async function leave(term: number): Promise<boolean> {
-  const client = await clientOf(invocation(member.endpoint), member.endpoint);
-  return leaveMark(client, 9n, term, 5000).finally(() => client.close());
+  const client = await createEndpointClient(invocation(member.endpoint), member.endpoint);
+  return grantMarker(client, 9n, term, 5000).finally(() => client.close());
 }
 
 it('counts in the term of the snapshot alone', async () => {
@@ -45,8 +45,8 @@ it('counts in the term of the snapshot alone', async () => {
   expect(await leave(3)).toBe(false);
   expect(revoked).toEqual([9n]);
   expect(granted).toEqual([
-    [9n, markSeconds],
-    [9n, markSeconds],
+    [9n, markerLeaseTtlSeconds],
+    [9n, markerLeaseTtlSeconds],
   ]);
 });
 
@@ -58,7 +58,7 @@ it('is no condition for a backup', async () => {
 });
 
 it('is not asked of a member without room: its refusal would raise an alarm in the cluster', () => {
-  const room = (dbSize: number, dbSizeQuota: number): boolean => hasRoom({ dbSize, dbSizeQuota });
+  const room = (dbSize: number, dbSizeQuota: number): boolean => hasQuotaForMarkerLease({ dbSize, dbSizeQuota });
   expect([room(2e9 - 1000, 2e9), room(3e9, 2e9), room(1e9, 2e9)]).toEqual([false, false, true]);
   // No limit, and a version that does not tell it.
   expect([room(3e9, -1), room(3e9, 0)]).toEqual([true, true]);
@@ -67,13 +67,13 @@ it('is not asked of a member without room: its refusal would raise an alarm in t
 it('is revoked when it has served; a lease that has keys or another TTL is not ours', async () => {
   member.on(Lease.leaseTimeToLive, ({ ID }) => ({
     ID,
-    grantedTTL: ID === 3n ? 60 : markSeconds,
-    keys: ID === 2n ? [utf8('service/a')] : [],
+    grantedTTL: ID === 3n ? 60 : markerLeaseTtlSeconds,
+    keys: ID === 2n ? [utf8Bytes('service/a')] : [],
   }));
   const away = await ScriptedMember.start();
   await away.close();
   const began = performance.now();
-  await removeMarks(invocation(away.endpoint, member.endpoint), [1n, 2n, 3n, 4n]);
+  await revokeMarkerLeases(invocation(away.endpoint, member.endpoint), [1n, 2n, 3n, 4n]);
   expect(revoked).toEqual([1n, 4n]);
   // An endpoint that does not answer within the command's timeout of 5 s holds nothing up.
   expect(performance.now() - began).toBeLessThan(4000);

@@ -3,15 +3,15 @@ import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { StatusResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, Maintenance } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Backup } from '../../../../src/api/gen/tsetcdpb.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
-import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
-import { takeSnapshot } from '../../../../src/commands/backup/members.ts';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import type { Manifest } from '../../../../src/commands/backup/catalogue.ts';
+import { fetchSnapshotFromBestMember } from '../../../../src/commands/backup/members.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
-import { root } from '../../../../src/commands/client-commands.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 import { written, type Written } from '../../../unit/commands/written.ts';
 
@@ -31,7 +31,7 @@ afterEach(async () => {
 });
 
 /** A member whose snapshot comes in these pieces, and then breaks off unless it is whole. */
-async function member(status: Init<StatusResponse>, pieces: readonly Uint8Array[], breaksOff = false): Promise<ScriptedMember> {
+async function member(status: MessageInit<StatusResponse>, pieces: readonly Uint8Array[], breaksOff = false): Promise<ScriptedMember> {
   const one = await ScriptedMember.start();
   open.push(one);
   return one
@@ -44,7 +44,7 @@ async function member(status: Init<StatusResponse>, pieces: readonly Uint8Array[
 const header = (memberId: number, revision = 5000, clusterId = 0xcn) => ({ header: { clusterId, memberId: BigInt(memberId), revision } });
 
 /** A whole backup that may be continued. */
-const since: Entry = {
+const since: Manifest = {
   ...{ format: 1, name: 'etcd-20260102T030405Z-0000000a.db', time: '', timeMs: 0, clusterId: 'c', memberId: '1', host: 'h' },
   ...{ version: '3.7.1', revision: 7, bytes: 1000, sha256: '' },
 };
@@ -53,12 +53,12 @@ function take(...members: readonly ScriptedMember[]): Promise<{ taken: unknown; 
   return takeSince(undefined, ...members);
 }
 
-async function takeSince(whole: Entry | undefined, ...members: readonly ScriptedMember[]): Promise<{ taken: unknown; written: string[] }> {
-  const flags = new Flags(allGlobalFlags);
+async function takeSince(whole: Manifest | undefined, ...members: readonly ScriptedMember[]): Promise<{ taken: unknown; written: string[] }> {
+  const flags = new ParsedFlags(allGlobalFlags);
   flags.parse([`--endpoints=${members.map((m) => m.endpoint).join(',')}`]);
-  const inv = new Invocation({ name: 'tsetcd', root, globals: allGlobalFlags, env: {} }, { spec: root, parents: [] }, flags);
+  const inv = new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
   const got: string[] = [];
-  const taken = await takeSnapshot(
+  const taken = await fetchSnapshotFromBestMember(
     inv,
     (bytes) => void got.push(`${bytes.length}`),
     () => void got.push('again'),

@@ -1,10 +1,10 @@
 // Backups at random against a model of what must be restorable. TSETCD_BACKUP_STEPS=100000 takes some minutes; TSETCD_SEED repeats one world.
 import { expect, it } from 'vitest';
-import { entryOf, partOf, readCatalogue } from '../../../../src/commands/backup/catalogue.ts';
-import { lineNeeds } from '../../../../src/commands/backup/continuous/keep-lines.ts';
-import { linesIn } from '../../../../src/commands/backup/continuous/line.ts';
-import { kept, newestFirst } from '../../../../src/commands/backup/keep.ts';
-import { historyId } from '../../../../src/commands/backup/trace.ts';
+import { manifestFileName, parseBackupFileName, readBackupCatalog } from '../../../../src/commands/backup/catalogue.ts';
+import { planChainRetention } from '../../../../src/commands/backup/continuous/keep-lines.ts';
+import { groupSegmentsByChain } from '../../../../src/commands/backup/continuous/line.ts';
+import { retainedBackupNames, sortNewestFirst } from '../../../../src/commands/backup/keep.ts';
+import { backupHistoryId } from '../../../../src/commands/backup/trace.ts';
 import { BackupWorld, type Faults, Lost } from '../../../support/backup-world.ts';
 
 const steps = Number(process.env['TSETCD_BACKUP_STEPS'] ?? 1000);
@@ -38,10 +38,10 @@ const faults: Readonly<Record<string, Faults>> = {
   'the newest is the one with the latest time': {
     madeMayGo: true,
     functions: {
-      notKept: (all, rules) =>
+      expiredBackups: (all, rules) =>
         all.filter(
           (one) =>
-            !kept(
+            !retainedBackupNames(
               all.map(({ name, timeMs }) => ({ name, timeMs })),
               rules,
             ).has(one.name),
@@ -50,51 +50,51 @@ const faults: Readonly<Record<string, Faults>> = {
   },
   'a cluster that was made anew is the same by its id': {
     functions: {
-      notKept: (all, rules) =>
+      expiredBackups: (all, rules) =>
         [...new Set(all.map((one) => one.clusterId))].flatMap((id) => {
           const of = all.filter((one) => one.clusterId === id);
-          const stay = kept(of, rules);
+          const stay = retainedBackupNames(of, rules);
           return of.filter((one) => !stay.has(one.name));
         }),
     },
   },
   'a backup replaces all earlier ones of its history': {
     functions: {
-      notKept: (all, rules) =>
-        [...new Set(all.map(historyId))].flatMap((id) => {
-          const of = all.filter((one) => historyId(one) === id);
-          const stay = kept(of, rules);
+      expiredBackups: (all, rules) =>
+        [...new Set(all.map(backupHistoryId))].flatMap((id) => {
+          const of = all.filter((one) => backupHistoryId(one) === id);
+          const stay = retainedBackupNames(of, rules);
           return of.filter((one) => !stay.has(one.name));
         }),
     },
   },
   'changes are as old as the last backup before them': {
     functions: {
-      lineNeeds: (entries, files, rules) => {
-        const { bases } = lineNeeds(entries, files, rules);
+      planChainRetention: (entries, files, rules) => {
+        const { bases } = planChainRetention(entries, files, rules);
         const lines = new Set(entries.map((one) => one.line));
-        return { bases, gone: [...linesIn(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])) };
+        return { bases, gone: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])) };
       },
     },
   },
-  'a whole backup goes although others need it': { functions: { removable: (gone) => [...gone] } },
+  'a whole backup goes although others need it': { functions: { filterRemovableBackups: (gone) => [...gone] } },
   'a backup without an entry was left by a killed run': {
     clear: (place, nowMs) => {
       for (const [name, { changedMs }] of place.files) {
-        const { stem = '', kind } = partOf(name) ?? {};
-        if (kind === 'db' && !place.files.has(entryOf(stem)) && nowMs - changedMs > 600_000) place.files.delete(name);
+        const { stem = '', kind } = parseBackupFileName(name) ?? {};
+        if (kind === 'db' && !place.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000) place.files.delete(name);
       }
     },
   },
   'one entry that cannot be read ends the list': {
     functions: {
-      readCatalogue: async (place, files) => {
+      readBackupCatalog: async (place, files) => {
         for (const { name } of await place.list()) if (name.endsWith('.json')) await place.read(name);
-        return readCatalogue(place, files);
+        return readBackupCatalog(place, files);
       },
     },
   },
-  'the one just made may go': { madeMayGo: true, functions: { notKept: (all) => newestFirst(all).slice(0, 1) } },
+  'the one just made may go': { madeMayGo: true, functions: { expiredBackups: (all) => sortNewestFirst(all).slice(0, 1) } },
 };
 
 it.each(Object.entries(faults))('finds that %s', { timeout: 120_000 }, async (_what, fault) => {

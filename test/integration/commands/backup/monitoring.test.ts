@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   stop = new AbortController();
-  vi.spyOn(signals, 'stopSignal').mockReturnValue(stop.signal);
+  vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
 });
 afterEach(() => {
   stop.abort();

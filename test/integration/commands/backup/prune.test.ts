@@ -1,10 +1,10 @@
 // Old backups go as `--keep` says, and none goes without proof that a later one contains it.
 import { beforeEach, expect, it } from 'vitest';
 import * as backups from '../../../../src/commands/backup/backups.ts';
-import { lineFile, stateOf } from '../../../../src/commands/backup/continuous/line-state.ts';
-import { Tail } from '../../../../src/commands/backup/continuous/tail.ts';
-import type { MakeOptions } from '../../../../src/commands/backup/make.ts';
-import { prune } from '../../../../src/commands/backup/prune.ts';
+import { chainStateFileName, buildChainState } from '../../../../src/commands/backup/continuous/line-state.ts';
+import { ChainTailChecksums } from '../../../../src/commands/backup/continuous/tail.ts';
+import type { MakeBackupOptions } from '../../../../src/commands/backup/make.ts';
+import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
 import { MemoryPlace } from '../../../support/backup-place.ts';
 import { ModelStore } from '../../../support/model-store.ts';
 
@@ -23,7 +23,7 @@ beforeEach(() => {
   told = [];
 });
 
-const check: MakeOptions['check'] = async (file, tracer) => {
+const check: MakeBackupOptions['check'] = async (file, tracer) => {
   const number = Buffer.alloc(file.size());
   file.read(number, 0);
   const snapshot = snapshots[Number(number.toString())] as ModelStore;
@@ -51,7 +51,7 @@ async function run(store: ModelStore, keep: string, takesMarks = true, corrupt =
   });
   told.push(...notes);
   for (const lease of marksServed) store.revoke(lease);
-  await prune(backups, place, backups.parseKeep(keep.split(',')), { clusterId, made: entry, tell: (line) => told.push(line) });
+  await pruneBackups(backups, place, backups.parseRetentionRules(keep.split(',')), { clusterId, made: entry, tell: (line) => told.push(line) });
   nowMs += hourMs;
   return entry.name;
 }
@@ -170,8 +170,8 @@ it('a backup without a mark that is listed again is replaced like before', async
   use(store);
   const first = await run(store, '1y', false);
   place.files.delete(first.replace(/db$/, 'json'));
-  const keys = await backups.KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
-  await backups.relist(place, first, { keys, clusterId, check });
+  const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  await backups.rebuildManifest(place, first, { keys, clusterId, check });
   store.put('a', 'b');
   expect(names()).toEqual([first]);
   const next = await run(store, '1y', false);
@@ -179,18 +179,18 @@ it('a backup without a mark that is listed again is replaced like before', async
 });
 
 it('another file in place of a continuous backup does not get its changes when it is listed again', async () => {
-  const keys = await backups.KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
   const [store, other] = [new ModelStore(), new ModelStore()];
   use(store);
   use(other, 'y');
   const foreign = await run(other, '1y');
   const name = await run(store, '1y');
-  const entry = (await backups.readCatalogue(place)).entries.find((e) => e.name === name);
-  const state = { ...stateOf(new Tail(99), false, { clusterId, idle: 0, timeMs: nowMs, access: 0 }), bases: [name] };
-  place.put(lineFile('0a1b2c3d'), Buffer.from(JSON.stringify({ ...state, sums: { [name]: entry?.sha256 } })));
+  const entry = (await backups.readBackupCatalog(place)).entries.find((e) => e.name === name);
+  const state = { ...buildChainState(new ChainTailChecksums(99), false, { clusterId, idle: 0, timeMs: nowMs, access: 0 }), bases: [name] };
+  place.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify({ ...state, sums: { [name]: entry?.sha256 } })));
   const relist = async (): Promise<string | undefined> => {
     place.files.delete(name.replace(/db$/, 'json'));
-    return (await backups.relist(place, name, { keys, clusterId, check })).line;
+    return (await backups.rebuildManifest(place, name, { keys, clusterId, check })).line;
   };
   expect(await relist()).toBe('0a1b2c3d');
   place.put(name, place.files.get(foreign)?.bytes ?? Buffer.alloc(0));
@@ -274,15 +274,15 @@ it('a backup of a corrupt member replaces none either after its entry was made a
   use(differs, 'wrong');
   const corrupt = await run(differs, '1y', false, true);
   place.files.delete(corrupt.replace(/db$/, 'json'));
-  const keys = await backups.KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
-  expect(await backups.relist(place, corrupt, { keys, clusterId, check })).toMatchObject({ corrupt: true });
-  await prune(backups, place, backups.parseKeep(['1y']), { clusterId, tell: (line) => told.push(line) });
+  const keys = await backups.DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).toMatchObject({ corrupt: true });
+  await pruneBackups(backups, place, backups.parseRetentionRules(['1y']), { clusterId, tell: (line) => told.push(line) });
   expect(names()).toEqual([sound, corrupt]);
   // The alarm of a member that is gone says nothing.
   differs.alarms = [0xffn];
   place.files.delete(corrupt.replace(/db$/, 'json'));
   snapshots[1] = differs;
-  expect(await backups.relist(place, corrupt, { keys, clusterId, check })).not.toHaveProperty('corrupt');
+  expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).not.toHaveProperty('corrupt');
 });
 
 it('where nobody may remove files, a backup that lost its entry is no remainder of a run', async () => {
@@ -295,11 +295,11 @@ it('where nobody may remove files, a backup that lost its entry is no remainder 
   await run(store, '1y');
   place.files.delete(first.replace(/db$/, 'json'));
   const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` makes it anew`;
-  expect((await backups.readCatalogue(place)).problems).toEqual([problem]);
+  expect((await backups.readBackupCatalog(place)).problems).toEqual([problem]);
   place.locked = false;
   await run(new ModelStore(), '1y');
   expect(names()).toContain(first);
-  expect(await backups.withoutEntry(place, await place.list())).toEqual([first]);
+  expect(await backups.findBackupsWithoutManifest(place, await place.list())).toEqual([first]);
   // The signs are gone.
   expect([...place.files.keys()].filter((name) => name.endsWith('.run'))).toEqual([]);
 });

@@ -3,8 +3,8 @@ import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'n
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, vi } from 'vitest';
-import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
-import { Folder } from '../../../../src/commands/backup/folder.ts';
+import type { Manifest } from '../../../../src/commands/backup/catalogue.ts';
+import { DirectoryStorage } from '../../../../src/commands/backup/folder.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import { Desk, type RanBytes } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
@@ -14,15 +14,15 @@ const at = (name: string): string => join(place.dir, name);
 const backups = at('backups');
 const key = `--encryption-key-file=${at('key')}`;
 let desk: Desk;
-let first: Entry;
-let further: Entry;
+let first: Manifest;
+let further: Manifest;
 /** Without the advice on size and revisions, which `new-cluster.test.ts` covers. */
 async function restore(...words: string[]): Promise<RanBytes> {
   const ran = await desk.run(['backup', 'restore', `--from=${backups}`, ...words]);
   return { ...ran, stderr: ran.stderr.replace(/^(the restored store has|.*restart those clients).*\n/gm, '') };
 }
-const made = async (...words: string[]): Promise<Entry> =>
-  JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json', ...words])) as Entry;
+const made = async (...words: string[]): Promise<Manifest> =>
+  JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json', ...words])) as Manifest;
 
 beforeAll(async () => {
   writeFileSync(at('key'), '5a'.repeat(32));
@@ -171,8 +171,8 @@ it('lets no member of another backup, nor one that still runs from before, into 
 });
 
 it('refuses what cannot work before it fetches the backup', async () => {
-  const check = vi.spyOn(offline, 'checkSnapshot');
-  const open = vi.spyOn(Folder.prototype, 'open');
+  const check = vi.spyOn(offline, 'checkSnapshotRestorable');
+  const open = vi.spyOn(DirectoryStorage.prototype, 'open');
   expect((await restore(`--data-dir=${backups}`, key)).stderr).toContain(`Error: data-dir "${backups}" not empty or could not be read\n`);
   expect((await restore('--name=other', key)).stderr).toContain(`Error: couldn't find local name "other"`);
   const fetched = await desk.run(['backup', 'fetch', at('no/such.db'), `--from=${backups}`, key]);
@@ -183,7 +183,7 @@ it('refuses what cannot work before it fetches the backup', async () => {
 it('fetch leaves a whole file when two write to it', async () => {
   const file = at('fetched.db');
   const fetched = (): Promise<RanBytes> => desk.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
-  vi.spyOn(offline, 'checkSnapshot').mockImplementationOnce(async () => {
+  vi.spyOn(offline, 'checkSnapshotRestorable').mockImplementationOnce(async () => {
     // Somebody else begins with it.
     rmSync(`${file}.part`);
     writeFileSync(`${file}.part`, 'half');
@@ -201,7 +201,7 @@ it('says that the new cluster takes no writes as long as it has the alarm of the
 });
 
 it('hands on what the new member is to be, and checks the backup before', async () => {
-  const check = vi.spyOn(offline, 'checkSnapshot');
+  const check = vi.spyOn(offline, 'checkSnapshotRestorable');
   const into = vi
     .spyOn(offline, 'restoreSnapshot')
     .mockResolvedValue({ dataDir: 'm.etcd', revision: 9, sizeBytes: 1, alarms: [] } as never);
@@ -224,7 +224,7 @@ it('hands on what the new member is to be, and checks the backup before', async 
     markCompacted: true,
     initialCluster: `m=${peer}`,
   });
-  check.mockRejectedValue(new offline.OfflineError('damaged'));
+  check.mockRejectedValue(new offline.OfflineToolError('damaged'));
   expect(await restore(key)).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(

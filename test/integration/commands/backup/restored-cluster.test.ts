@@ -3,21 +3,21 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
-import { runContinuous } from '../../../../src/commands/backup/continuous/continuous.ts';
-import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
-import { openStore } from '../../../../src/server/offline/store.ts';
-import { realTool } from '../../../../src/commands/util/offline.ts';
+import { runContinuousBackup } from '../../../../src/commands/backup/continuous/continuous.ts';
+import type { Manifest } from '../../../../src/commands/backup/catalogue.ts';
+import { openReadOnlyStore } from '../../../../src/server/offline/store.ts';
+import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import { Desk, type RanBytes } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import type { Invocation } from '../../../../src/commands/cli/invocation.ts';
+import type { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { until } from '../../../support/wait.mjs';
 
 const place = scratch();
 const at = (name: string): string => join(place.dir, name);
 const backups = at('backups');
 let desk: Desk;
-let base: Entry;
+let base: Manifest;
 /** Revisions: of the last write before the compaction, and of the very last one. */
 let [compacted, last] = [0, 0];
 const restore = (dir: string, ...words: string[]): Promise<RanBytes> =>
@@ -25,7 +25,7 @@ const restore = (dir: string, ...words: string[]): Promise<RanBytes> =>
 
 /** The revisions of the rows in a data directory or a snapshot file. */
 async function revisionsIn(path: string): Promise<number[]> {
-  const store = await openStore(realTool(0), path);
+  const store = await openReadOnlyStore(createOfflineToolContext(0), path);
   const found: number[] = [];
   const rows = store.rows();
   for (let row = rows.next(); row !== undefined; row = rows.next()) found.push(row.main);
@@ -55,16 +55,16 @@ beforeAll(async () => {
     string: (name: string) => (name === 'to' ? backups : ''),
     strings: (name: string) => (name === 'endpoints' ? endpoints : []),
   };
-  const inv = { flags, program: { env: {} }, client: async () => client, commandTimeoutMs: 30_000 } as unknown as Invocation;
+  const inv = { flags, program: { env: {} }, client: async () => client, commandTimeoutMs: 30_000 } as unknown as CommandInvocation;
   const stop = new AbortController();
-  const running = runContinuous(inv, {
+  const running = runContinuousBackup(inv, {
     clock: new RealClock(),
     key: undefined,
     stop: stop.signal,
     everyMs: 3_600_000,
     tell: (error) => expect.unreachable(String(error)),
     makeBase: async (chain) => {
-      const made = JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Entry;
+      const made = JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Manifest;
       const line = await chain.idAt(made.revision);
       const file = join(backups, made.name.replace(/db$/, 'json'));
       writeFileSync(file, JSON.stringify({ ...(JSON.parse(readFileSync(file, 'utf8')) as object), line, sum: undefined }));

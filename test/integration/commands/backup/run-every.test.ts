@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
 import * as backups from '../../../../src/commands/backup/backups.ts';
-import type { Made } from '../../../../src/commands/backup/make.ts';
+import type { BackupResult } from '../../../../src/commands/backup/make.ts';
 import * as marks from '../../../../src/commands/backup/marks.ts';
 import * as members from '../../../../src/commands/backup/members.ts';
 import * as signals from '../../../../src/commands/process/signals.ts';
@@ -31,7 +31,7 @@ const line = 'etcd-20260102T030405Z-0000000a.db, 2026-01-02T03:04:05.000Z, 7, 10
 let stop: AbortController;
 beforeEach(() => {
   stop = new AbortController();
-  vi.spyOn(signals, 'stopSignal').mockReturnValue(stop.signal);
+  vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
 });
 afterEach(() => void vi.restoreAllMocks());
 const run = (...words: string[]): Promise<RanBytes> => commandLine(['backup', 'run', `--to=${dir}`, ...words]);
@@ -42,7 +42,7 @@ it('waits for the rest of the time after a backup, and after a failure a minute,
   const fails = (): never => {
     throw new BackupError('no room');
   };
-  const takes = (ms: number, cleared: number) => (): Made => {
+  const takes = (ms: number, cleared: number) => (): BackupResult => {
     now += ms;
     return { entry, cleared };
   };
@@ -53,7 +53,7 @@ it('waits for the rest of the time after a backup, and after a failure a minute,
     waits.push(ms);
     setImmediate(go);
   }) as never);
-  const opened = vi.spyOn(log, 'openSink');
+  const opened = vi.spyOn(log, 'openLogSink');
   const [added, removed] = [vi.spyOn(stop.signal, 'addEventListener'), vi.spyOn(stop.signal, 'removeEventListener')];
   const { code, stdout, stderr } = await run('--every=200s', '--silence=20s');
   // A service would pile them up.
@@ -68,7 +68,7 @@ it('waits for the rest of the time after a backup, and after a failure a minute,
 
 it('tells a backup that was made from old ones that could not be removed', async () => {
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
-  const read = vi.spyOn(backups, 'readCatalogue').mockRejectedValue(new BackupError('SlowDown'));
+  const read = vi.spyOn(backups, 'readBackupCatalog').mockRejectedValue(new BackupError('SlowDown'));
   const why = `Error: ${entry.name} was made, but old backups could not be removed: SlowDown\n`;
   expect(await run('--keep=1d')).toMatchObject({ code: 1, stdout: line, stderr: why });
   vi.spyOn(globalThis, 'setTimeout').mockImplementation(((go: () => void, ms: number) => {
@@ -87,7 +87,7 @@ it('tells a backup that was made from old ones that could not be removed', async
   });
   read.mockResolvedValue({ entries: [], problems: [] });
   stop = new AbortController();
-  vi.spyOn(signals, 'stopSignal').mockReturnValue(stop.signal);
+  vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
   expect((await run('--keep=1d')).stderr).toContain(`${entry.name} was made, and is not in ${dir} any more`);
 });
 
@@ -114,10 +114,10 @@ it('fails when a continuous run is stopped before its first whole backup', async
 it('removes old backups first when there is no room, and tries once more', async () => {
   const full = Object.assign(new Error('no space'), { code: 'ENOSPC', syscall: 'write', path: 'x.part' });
   const make = vi.spyOn(backups, 'makeBackup').mockRejectedValue(full);
-  vi.spyOn(members, 'clusterIdOf').mockResolvedValue('c1');
+  vi.spyOn(members, 'fetchClusterIdHex').mockResolvedValue('c1');
   const old = { ...entry, name: 'etcd-20260102T030000Z-00000001.db', sha256: '0'.repeat(64), mark: '1' };
-  let entries: readonly backups.Entry[] = [{ ...entry, mark: '2', timeMs: 1, contains: '0'.repeat(16) }, old];
-  vi.spyOn(backups, 'readCatalogue').mockImplementation(async () => ({ entries, problems: [] }));
+  let entries: readonly backups.Manifest[] = [{ ...entry, mark: '2', timeMs: 1, contains: '0'.repeat(16) }, old];
+  vi.spyOn(backups, 'readBackupCatalog').mockImplementation(async () => ({ entries, problems: [] }));
   vi.spyOn(backups, 'removeBackup').mockImplementation(async (_place, gone) => {
     entries = entries.filter((one) => one.name !== gone.name);
     return true;
@@ -125,7 +125,7 @@ it('removes old backups first when there is no room, and tries once more', async
   const why = 'Error: write x.part: no space left on device\n';
   // Other clusters, and those who gave no rules, keep what they have.
   expect(await run()).toMatchObject({ code: 6, stderr: why });
-  vi.spyOn(members, 'clusterIdOf').mockResolvedValueOnce('c2');
+  vi.spyOn(members, 'fetchClusterIdHex').mockResolvedValueOnce('c2');
   expect(await run('--keep=1d')).toMatchObject({ code: 6, stderr: why });
   expect([entries.length, make.mock.calls.length]).toEqual([2, 2]);
   make.mockRejectedValueOnce(full).mockResolvedValueOnce({ entry, cleared: 0 });
@@ -140,7 +140,7 @@ it('removes no more old backups after a signal to stop', async () => {
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
   const old = ['1', '2', '3'].map((n) => ({ ...entry, name: `etcd-20260102T030000Z-0000000${n}.db`, sha256: n.repeat(64), mark: n }));
   const contains = old.map(({ sha256 }) => sha256.slice(0, 16)).join();
-  vi.spyOn(backups, 'readCatalogue').mockResolvedValue({ entries: [{ ...entry, mark: '4', timeMs: 1, contains }, ...old], problems: [] });
+  vi.spyOn(backups, 'readBackupCatalog').mockResolvedValue({ entries: [{ ...entry, mark: '4', timeMs: 1, contains }, ...old], problems: [] });
   const removed = vi.spyOn(backups, 'removeBackup').mockImplementation(async () => {
     stop.abort();
     return true;
@@ -155,8 +155,8 @@ it('removes no more old backups after a signal to stop', async () => {
 
 it('takes its lease back from the cluster when no backup came of the snapshot', async () => {
   const taken = { clusterId: 'c1', memberId: 'm1', version: '3.7.0' };
-  const take = vi.spyOn(members, 'takeSnapshot').mockResolvedValue(taken);
-  const revoked = vi.spyOn(marks, 'removeMarks').mockResolvedValue();
+  const take = vi.spyOn(members, 'fetchSnapshotFromBestMember').mockResolvedValue(taken);
+  const revoked = vi.spyOn(marks, 'revokeMarkerLeases').mockResolvedValue();
   vi.spyOn(backups, 'makeBackup').mockImplementation(async (options) => {
     await options.take(
       () => undefined,

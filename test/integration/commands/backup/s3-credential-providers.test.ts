@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
-import { IssuerUnavailable } from '../../../../src/commands/backup/s3-credential-providers.ts';
-import type { Credentials } from '../../../../src/commands/backup/s3-credentials.ts';
-import { s3Settings } from '../../../../src/commands/backup/s3-settings.ts';
+import { CredentialIssuerUnavailable } from '../../../../src/commands/backup/s3-credential-providers.ts';
+import type { S3Credentials } from '../../../../src/commands/backup/s3-credentials.ts';
+import { resolveS3Settings } from '../../../../src/commands/backup/s3-settings.ts';
 import { scratch } from '../../../support/member.ts';
 
 const tmp = scratch();
@@ -40,8 +40,8 @@ beforeEach(() => {
   writeFileSync(config, '');
 });
 
-const loader = (env: Record<string, string>): (() => Promise<Credentials>) =>
-  s3Settings('s3://bkt', url, { AWS_CONFIG_FILE: config, AWS_SHARED_CREDENTIALS_FILE: config, AWS_ENDPOINT_URL_STS: url, ...env })
+const loader = (env: Record<string, string>): (() => Promise<S3Credentials>) =>
+  resolveS3Settings('s3://bkt', url, { AWS_CONFIG_FILE: config, AWS_SHARED_CREDENTIALS_FILE: config, AWS_ENDPOINT_URL_STS: url, ...env })
     .loadCredentials;
 const webIdentity = { AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: 'arn:role' };
 
@@ -71,7 +71,7 @@ it.each([
 ])('classifies status %d %s', async (status, body, isTemporary) => {
   answer = { status, body };
   const error = await loader(webIdentity)().catch((thrown: unknown) => thrown);
-  expect([error instanceof BackupError, error instanceof IssuerUnavailable]).toEqual([true, isTemporary]);
+  expect([error instanceof BackupError, error instanceof CredentialIssuerUnavailable]).toEqual([true, isTemporary]);
 });
 
 it("asks a container's agent, preferring the token file", async () => {

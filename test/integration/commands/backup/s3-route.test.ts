@@ -4,8 +4,8 @@ import { createServer, request, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Http } from '../../../../src/commands/backup/s3-http.ts';
-import { authorities, proxyFor } from '../../../../src/commands/backup/s3-route.ts';
+import { S3HttpClient } from '../../../../src/commands/backup/s3-http.ts';
+import { loadTrustedCaCertificates, httpProxyForUrl } from '../../../../src/commands/backup/s3-route.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { S3Service } from '../../../support/s3-service.ts';
@@ -49,7 +49,7 @@ afterAll(async () => {
   await Promise.all([secure.close(), plain.close()]);
 });
 
-const status = async (http: Http, endpoint: string): Promise<number | string> => {
+const status = async (http: S3HttpClient, endpoint: string): Promise<number | string> => {
   const asked = { method: 'PUT', headers: {}, body: Buffer.from('x'), signal: AbortSignal.timeout(10_000) };
   return http.send(new URL(`${endpoint}/bkt/a`), asked).then(
     (answer) => answer.status,
@@ -64,7 +64,7 @@ it('a connection that is not used any more is closed, also where the service kee
   });
   const closed = new Promise<void>((resolve) => server.on('connection', (socket) => socket.on('close', () => resolve())));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const http = new Http({ ca: undefined, proxy: undefined }, 20);
+  const http = new S3HttpClient({ ca: undefined, proxy: undefined }, 20);
   expect(await status(http, `http://127.0.0.1:${(server.address() as AddressInfo).port}`)).toBe(200);
   await closed;
   server.close();
@@ -77,17 +77,17 @@ describe('a proxy', () => {
   it('passes requests on, and sees nothing of what goes over TLS', async () => {
     const ca = readFileSync(authority.ca, 'latin1');
     // Unsigned: the service has seen them.
-    expect(await status(new Http({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
-    expect(await status(new Http({ ca, proxy: at('me:p%40ss@') }), secure.endpoint)).toBe(403);
+    expect(await status(new S3HttpClient({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
+    expect(await status(new S3HttpClient({ ca, proxy: at('me:p%40ss@') }), secure.endpoint)).toBe(403);
     expect(passed).toEqual([`PUT ${plain.endpoint}/bkt/a ${basic}`, `CONNECT 127.0.0.1:${secure.port} ${basic}`]);
-    expect(await status(new Http({ ca, proxy: at() }), secure.endpoint)).toMatch(
+    expect(await status(new S3HttpClient({ ca, proxy: at() }), secure.endpoint)).toMatch(
       /^the proxy .* refuses a connection to .* \(status 407\)$/,
     );
-    expect(await status(new Http({ ca: undefined, proxy: at('a:b@') }), secure.endpoint)).toMatch(/certificate/);
+    expect(await status(new S3HttpClient({ ca: undefined, proxy: at('a:b@') }), secure.endpoint)).toMatch(/certificate/);
   });
 
   it('is the one that the variables name for the URL', () => {
-    const of = (url: string, env: Readonly<Record<string, string>>): string | undefined => proxyFor(new URL(url), env)?.href;
+    const of = (url: string, env: Readonly<Record<string, string>>): string | undefined => httpProxyForUrl(new URL(url), env)?.href;
     const env = { HTTPS_PROXY: 'http://s:1', HTTP_PROXY: 'p:2' };
     expect([of('https://x.example', env), of('http://x.example', env), of('https://x.example', {})]).toEqual([
       'http://s:1/',
@@ -115,13 +115,13 @@ describe('a proxy', () => {
     ['https://[fd00::5]:9000', 'fd00::5', true],
     ['https://[fd00::5]', 'fd01::/16 10.0.0.0/8', false],
   ])('is left out for %s with NO_PROXY=%s: %s', (url, list, direct) => {
-    expect(proxyFor(new URL(url), { HTTPS_PROXY: 'http://s:1', NO_PROXY: list }) === undefined).toBe(direct);
+    expect(httpProxyForUrl(new URL(url), { HTTPS_PROXY: 'http://s:1', NO_PROXY: list }) === undefined).toBe(direct);
   });
 });
 
 describe('a private authority', () => {
   const ask = async (bundle: string, env = {}): Promise<number | string> =>
-    status(new Http({ ca: authorities(bundle, env), proxy: undefined }), secure.endpoint);
+    status(new S3HttpClient({ ca: loadTrustedCaCertificates(bundle, env), proxy: undefined }), secure.endpoint);
 
   it('is believed when a variable or the profile names it', async () => {
     expect(await ask('')).toMatch(/certificate/);
@@ -138,6 +138,6 @@ describe('a private authority', () => {
   });
 
   it('is missed when its file is not there', () => {
-    expect(() => authorities(join(tmp.dir, 'none'), {})).toThrow('there are no certificates in');
+    expect(() => loadTrustedCaCertificates(join(tmp.dir, 'none'), {})).toThrow('there are no certificates in');
   });
 });

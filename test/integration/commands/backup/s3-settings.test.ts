@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { s3Settings } from '../../../../src/commands/backup/s3-settings.ts';
+import { resolveS3Settings } from '../../../../src/commands/backup/s3-settings.ts';
 import { scratch } from '../../../support/member.ts';
 
 const tmp = scratch();
@@ -9,7 +9,7 @@ const files = { AWS_CONFIG_FILE: join(tmp.dir, 'config'), AWS_SHARED_CREDENTIALS
 const keys = { ...files, AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' };
 
 describe('where a bucket is', () => {
-  const urlOf = (place: string, endpoint = '', env = {}): string => s3Settings(place, endpoint, { ...keys, ...env }).bucketUrl;
+  const urlOf = (place: string, endpoint = '', env = {}): string => resolveS3Settings(place, endpoint, { ...keys, ...env }).bucketUrl;
 
   it('at Amazon, in the region that is set', () => {
     expect(urlOf('s3://bkt/x')).toBe('https://bkt.s3.us-east-1.amazonaws.com');
@@ -73,27 +73,27 @@ describe('where a bucket is', () => {
 
   it('not below parts that a URL does away with', () => {
     for (const place of ['s3://bkt/..', 's3://bkt/x/../y', 's3://bkt/./x', 's3://bkt/x/./'])
-      expect(() => s3Settings(place, '', keys), place).toThrow('has "." or ".." as a part');
-    expect(s3Settings('s3://bkt/..x/.y', '', keys).prefix).toBe('..x/.y/');
+      expect(() => resolveS3Settings(place, '', keys), place).toThrow('has "." or ".." as a part');
+    expect(resolveS3Settings('s3://bkt/..x/.y', '', keys).prefix).toBe('..x/.y/');
   });
 
   it('with names below a prefix', () => {
     for (const [place, prefix] of Object.entries({ 's3://bkt': '', 's3://bkt/': '', 's3://bkt/a/b//': 'a/b/' }))
-      expect(s3Settings(place, '', keys).prefix).toBe(prefix);
+      expect(resolveS3Settings(place, '', keys).prefix).toBe(prefix);
     for (const place of ['s3://', 's3:///x', 's3://../x', 's3://id:secret/x'])
-      expect(() => s3Settings(place, '', keys), place).toThrow('names no bucket');
+      expect(() => resolveS3Settings(place, '', keys), place).toThrow('names no bucket');
   });
 });
 
 describe('who asks', () => {
-  const loaded = async (settings: ReturnType<typeof s3Settings>): Promise<object> => ({
+  const loaded = async (settings: ReturnType<typeof resolveS3Settings>): Promise<object> => ({
     ...settings,
     ...(await settings.loadCredentials()),
   });
 
   it('is said by variables, else by the files of other programs', async () => {
-    expect(() => s3Settings('s3://bkt', '', files)).toThrow('no credentials found');
-    expect(await loaded(s3Settings('s3://bkt', '', { ...keys, AWS_SESSION_TOKEN: 't' }))).toMatchObject({
+    expect(() => resolveS3Settings('s3://bkt', '', files)).toThrow('no credentials found');
+    expect(await loaded(resolveS3Settings('s3://bkt', '', { ...keys, AWS_SESSION_TOKEN: 't' }))).toMatchObject({
       accessKeyId: 'id',
       sessionToken: 't',
     });
@@ -105,19 +105,19 @@ describe('who asks', () => {
       files.AWS_CONFIG_FILE,
       '[profile other]\nregion = r-2\naws_access_key_id=d\naws_secret_access_key=e\naws_session_token=f\n',
     );
-    expect(await loaded(s3Settings('s3://bkt', '', files))).toMatchObject({
+    expect(await loaded(resolveS3Settings('s3://bkt', '', files))).toMatchObject({
       accessKeyId: 'a',
       secretAccessKey: 'b==',
       region: 'us-east-1',
     });
     const other = { accessKeyId: 'd', secretAccessKey: 'e', sessionToken: 'f', region: 'r-2' };
-    expect(await loaded(s3Settings('s3://bkt', '', { ...files, AWS_PROFILE: 'other' }))).toMatchObject(other);
+    expect(await loaded(resolveS3Settings('s3://bkt', '', { ...files, AWS_PROFILE: 'other' }))).toMatchObject(other);
   });
 
-  const from = (config: string, credentials = '', env = {}): ReturnType<typeof s3Settings> => {
+  const from = (config: string, credentials = '', env = {}): ReturnType<typeof resolveS3Settings> => {
     writeFileSync(files.AWS_CONFIG_FILE, config);
     writeFileSync(files.AWS_SHARED_CREDENTIALS_FILE, credentials);
-    return s3Settings('s3://bkt', 'http://a:1', { ...files, ...env });
+    return resolveS3Settings('s3://bkt', 'http://a:1', { ...files, ...env });
   };
 
   it('is read however other programs let it be written', async () => {

@@ -2,9 +2,9 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
-import { Bucket, type BucketOptions } from '../../../../src/commands/backup/s3.ts';
-import type { Credentials } from '../../../../src/commands/backup/s3-credentials.ts';
-import { s3Settings } from '../../../../src/commands/backup/s3-settings.ts';
+import { S3Storage, type S3StorageOptions } from '../../../../src/commands/backup/s3.ts';
+import type { S3Credentials } from '../../../../src/commands/backup/s3-credentials.ts';
+import { resolveS3Settings } from '../../../../src/commands/backup/s3-settings.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { type Answer, type Asked, errorOf, S3Service, writtenMs } from '../../../support/s3-service.ts';
@@ -35,8 +35,8 @@ const env = {
   AWS_SECRET_ACCESS_KEY: 'secret',
   AWS_REGION: 'here',
 };
-const bucket = (options: BucketOptions = {}, endpoint = service.endpoint, at = place): Bucket =>
-  new Bucket(at, s3Settings(at, endpoint, env), new RealDisk(), { time, ...options });
+const bucket = (options: S3StorageOptions = {}, endpoint = service.endpoint, at = place): S3Storage =>
+  new S3Storage(at, resolveS3Settings(at, endpoint, env), new RealDisk(), { time, ...options });
 const failure = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'none',
@@ -97,12 +97,12 @@ describe('small files', () => {
 });
 
 describe('a backup', () => {
-  const stage = async (b: Bucket, bytes: Uint8Array): ReturnType<Bucket['stage']> => {
+  const stage = async (b: S3Storage, bytes: Uint8Array): ReturnType<S3Storage['stage']> => {
     const staged = await b.stage('etcd-x.db');
     staged.file.write(bytes, 0);
     return staged;
   };
-  const readBack = async (b: Bucket): Promise<Buffer> => {
+  const readBack = async (b: S3Storage): Promise<Buffer> => {
     const file = await b.open('etcd-x.db');
     const bytes = Buffer.alloc(file.size());
     file.read(bytes, 0);
@@ -317,9 +317,9 @@ describe('errors that pass', () => {
   });
 
   /** Each load issues the next token. */
-  const withSessions = (token: () => string): Bucket => {
-    const loadCredentials = async (): Promise<Credentials> => ({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: token() });
-    return new Bucket(place, { ...s3Settings(place, service.endpoint, env), loadCredentials }, new RealDisk(), { time });
+  const withSessions = (token: () => string): S3Storage => {
+    const loadCredentials = async (): Promise<S3Credentials> => ({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: token() });
+    return new S3Storage(place, { ...resolveS3Settings(place, service.endpoint, env), loadCredentials }, new RealDisk(), { time });
   };
 
   it.each([

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { parseEntry } from '../../../../src/commands/backup/catalogue.ts';
+import { parseManifest } from '../../../../src/commands/backup/catalogue.ts';
 import { commandLine } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 
@@ -65,7 +65,7 @@ it.each([
 it('a backup with compactions and a quota is sound, and keeps the compacted history', { timeout: 30_000 }, async () => {
   const from = `--from=${at('compacted')}`;
   const manifest = 'etcd-20261226T213742Z-d7271cec.json';
-  expect(parseEntry(manifest, readFileSync(at(`compacted/${manifest}`))).quotaBytes).toBe(4 * 2 ** 30);
+  expect(parseManifest(manifest, readFileSync(at(`compacted/${manifest}`))).quotaBytes).toBe(4 * 2 ** 30);
   expect(await commandLine(['backup', 'verify', from])).toMatchObject({ code: 0 });
   expect(await commandLine(['backup', 'show', 'app/', from])).toMatchObject({ stdout: 'app/a\n4\napp/b\nx\n' });
   expect(await commandLine(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });

@@ -4,7 +4,7 @@ import { chmodSync, copyFileSync, readFileSync, statSync, symlinkSync, writeFile
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { examine, issueCertificate, makeAuthority, type ExamineOptions, type Purpose } from '../../../../src/commands/cert/certificates.ts';
+import { inspectCertificate, issueCertificate, createCa, type CertificateCheckOptions, type CertificatePurpose } from '../../../../src/commands/cert/certificates.ts';
 import { TrustedCertificates } from '../../../../src/base/certificate-chain.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
@@ -14,7 +14,7 @@ const dir = join(place.dir, 'pki');
 const now = Date.now();
 const dayMs = 24 * 3_600_000;
 const base = { commonName: '', hosts: [] as string[], days: 90, nowMs: now, force: false };
-const issue = (name: string, more: Partial<typeof base> & { purpose?: Purpose } = {}) =>
+const issue = (name: string, more: Partial<typeof base> & { purpose?: CertificatePurpose } = {}) =>
   issueCertificate(dir, {
     ...base,
     purpose: 'member',
@@ -23,8 +23,8 @@ const issue = (name: string, more: Partial<typeof base> & { purpose?: Purpose } 
     ...more,
     commonName: more.commonName ?? name,
   });
-const look = (name: string, more: Partial<ExamineOptions> = {}) =>
-  examine({
+const look = (name: string, more: Partial<CertificateCheckOptions> = {}) =>
+  inspectCertificate({
     certFile: join(dir, `${name}.crt`),
     keyFile: join(dir, `${name}.key`),
     caFile: join(dir, 'ca.crt'),
@@ -34,13 +34,13 @@ const look = (name: string, more: Partial<ExamineOptions> = {}) =>
     nowMs: now,
     ...more,
   });
-const bad = (name: string, more: Partial<ExamineOptions> = {}): string[] =>
+const bad = (name: string, more: Partial<CertificateCheckOptions> = {}): string[] =>
   look(name, more)
     .findings.filter((f) => f.level !== 'ok')
     .map((f) => `${f.level} ${f.about}: ${f.text}`);
 
 beforeAll(async () => {
-  await makeAuthority(dir, { name: 'test CA', days: 300, nowMs: now, force: false });
+  await createCa(dir, { name: 'test CA', days: 300, nowMs: now, force: false });
   await issue('m1');
   await issue('alice', { purpose: 'client', hosts: [] });
   await issue('server', { purpose: 'server', hosts: ['db.example.net', '*.svc.example.net'] });
@@ -61,7 +61,7 @@ describe('an authority', () => {
     const before = process.umask(0);
     try {
       const own = join(place.dir, 'open');
-      await makeAuthority(own, { name: 'x', days: 10, nowMs: now, force: false });
+      await createCa(own, { name: 'x', days: 10, nowMs: now, force: false });
       const mode = (f: string): number => statSync(join(own, f)).mode & 0o777;
       expect([mode(''), mode('ca.key'), mode('ca.crt')]).toEqual([0o700, 0o600, 0o644]);
     } finally {
@@ -70,7 +70,7 @@ describe('an authority', () => {
   });
 
   it('replaces nothing unasked, and a link instead of what it leads to', async () => {
-    await expect(makeAuthority(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow('is there already');
+    await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow('is there already');
     await expect(issue('m1')).rejects.toThrow('m1.crt is there already');
     const victim = join(place.dir, 'victim');
     writeFileSync(victim, 'untouched');
@@ -112,7 +112,7 @@ describe('an authority', () => {
     await issueCertificate(join(place.dir, 'foreign'), { ...base, purpose: 'client', name: 'bob', commonName: 'bob' });
     const at = (f: string): string => join(place.dir, 'foreign', f);
     const options = { certFile: at('bob.crt'), keyFile: at('bob.key'), caFile: at('ca.crt'), hosts: [], nowMs: Date.now() + 5000 };
-    expect(examine({ ...options, purpose: 'client', commonName: 'bob' }).findings.filter((f) => f.level === 'error')).toEqual([]);
+    expect(inspectCertificate({ ...options, purpose: 'client', commonName: 'bob' }).findings.filter((f) => f.level === 'error')).toEqual([]);
     // By Go's rules as well, which compare names byte by byte.
     const trusted = new TrustedCertificates([new X509Certificate(readFileSync(foreign.ca))]);
     expect(trusted.fault(new X509Certificate(readFileSync(at('bob.crt'))), [], { usage: 'client', nowMs: Date.now() })).toBeUndefined();
@@ -122,7 +122,7 @@ describe('an authority', () => {
     const root = new Authority(join(place.dir, 'as-members'));
     const middle = new Authority(join(place.dir, 'between'), 'between', root);
     const about = (pair: Pair, caFile: string): string[] =>
-      examine({
+      inspectCertificate({
         certFile: pair.cert,
         keyFile: pair.key,
         caFile,
@@ -186,9 +186,9 @@ describe('a check', () => {
 
   it('tells of chains', async () => {
     const other = join(place.dir, 'other');
-    await makeAuthority(other, { name: 'other CA', days: 10, nowMs: now, force: false });
+    await createCa(other, { name: 'other CA', days: 10, nowMs: now, force: false });
     const twin = join(place.dir, 'twin');
-    await makeAuthority(twin, { name: 'test CA', days: 10, nowMs: now, force: false });
+    await createCa(twin, { name: 'test CA', days: 10, nowMs: now, force: false });
     expect(bad('m1', { caFile: join(other, 'ca.crt') })).toEqual([
       expect.stringMatching(/^error chain: no authority in .* has signed it; the issuer is CN=test CA/),
     ]);
@@ -205,7 +205,7 @@ describe('a check', () => {
 
   it('tells of weak ones, and of authorities that serve', () => {
     const foreign = new Authority(join(place.dir, 'weak'));
-    const served = examine({
+    const served = inspectCertificate({
       certFile: foreign.ca,
       keyFile: undefined,
       caFile: foreign.ca,

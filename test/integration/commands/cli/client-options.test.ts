@@ -3,10 +3,10 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClientOptions } from '../../../../src/client/options.ts';
-import { clientOptions, splitUser } from '../../../../src/commands/cli/client-options.ts';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import { clientOptionsFromFlags, resolveUserAndPassword } from '../../../../src/commands/cli/client-options.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { forgetToken, keptToken, passwordOfCommand, passwordOfFile } from '../../../../src/commands/cli/login.ts';
+import { deleteContextToken, openContextTokenStore, runPasswordCommand, readPasswordFile } from '../../../../src/commands/cli/login.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -15,12 +15,12 @@ const at = (name: string, text?: string): string => {
   if (text !== undefined) writeFileSync(join(dir, name), text);
   return join(dir, name);
 };
-const flagsOf = (...argv: string[]): Flags => {
-  const flags = new Flags(allGlobalFlags);
+const flagsOf = (...argv: string[]): ParsedFlags => {
+  const flags = new ParsedFlags(allGlobalFlags);
   flags.parse(argv);
   return flags;
 };
-const options = (...argv: string[]): Promise<ClientOptions> => clientOptions(flagsOf(...argv));
+const options = (...argv: string[]): Promise<ClientOptions> => clientOptionsFromFlags(flagsOf(...argv));
 const refused = async (...argv: string[]): Promise<string> =>
   options(...argv).then(
     () => 'taken',
@@ -105,14 +105,14 @@ describe('a login', () => {
       const { username, token } = await options(...half);
       expect([username, token]).toEqual([undefined, undefined]);
     }
-    expect(await splitUser('a:b', '')).toEqual({ username: 'a', password: 'b' });
+    expect(await resolveUserAndPassword('a:b', '')).toEqual({ username: 'a', password: 'b' });
   });
 
   it('finds its password in a file or by a command, when it is needed and once', async () => {
     const file = at('password', '\ufefffrom file\r\nmore');
     expect(await password(await options('--user=a', `--password-file=${file}`))).toBe('from file');
     const flags = flagsOf('--user=a', `--password-command=echo x >> ${at('asked')}; echo "from command"`);
-    const [first, second] = [await clientOptions(flags), await clientOptions(flags)];
+    const [first, second] = [await clientOptionsFromFlags(flags), await clientOptionsFromFlags(flags)];
     expect(readdirSync(dir)).not.toContain('asked');
     expect([await password(first), await password(second)]).toEqual(['from command', 'from command']);
     expect(readFileSync(at('asked'), 'utf8')).toBe('x\n');
@@ -121,42 +121,42 @@ describe('a login', () => {
   });
 
   it('has a first line with something in it', () => {
-    expect(() => passwordOfFile(at('empty', '\nx'))).toThrow(/its first line is empty/);
-    expect(() => passwordOfFile(at('none'))).toThrow(`open ${at('none')}: no such file or directory`);
-    expect(() => passwordOfCommand('exit 3')).toThrow('the password command failed: exit code 3');
-    expect(() => passwordOfCommand('true')).toThrow('the password command: its first line is empty');
+    expect(() => readPasswordFile(at('empty', '\nx'))).toThrow(/its first line is empty/);
+    expect(() => readPasswordFile(at('none'))).toThrow(`open ${at('none')}: no such file or directory`);
+    expect(() => runPasswordCommand('exit 3')).toThrow('the password command failed: exit code 3');
+    expect(() => runPasswordCommand('true')).toThrow('the password command: its first line is empty');
   });
 });
 
 describe('the token of a context', () => {
   const env = { XDG_CACHE_HOME: dir };
-  const of = (name: string, keepsLogin = true, ...argv: string[]): Flags => {
+  const of = (name: string, keepsLogin = true, ...argv: string[]): ParsedFlags => {
     const flags = flagsOf('--user=ops', ...argv);
     flags.context = { name, protected: false, keepsLogin, env };
     return flags;
   };
 
   it('is kept for its owner alone, for this user at this place', () => {
-    const kept = keptToken(of('a/b'));
+    const kept = openContextTokenStore(of('a/b'));
     expect(kept?.load()).toBeUndefined();
     kept?.save('secret');
-    expect(keptToken(of('a/b'))?.load()).toBe('secret');
+    expect(openContextTokenStore(of('a/b'))?.load()).toBe('secret');
     kept?.save('another');
     expect(kept?.load()).toBe('another');
     const folder = join(dir, 'tsetcd/tokens');
     expect(readdirSync(folder)).toEqual(['a%2Fb.json']);
     expect(statSync(join(folder, 'a%2Fb.json')).mode & 0o777).toBe(0o600);
     for (const other of [of('a/b', true, '--endpoints=h:1'), of('a/b', true, '--discovery-srv=d'), of('c')])
-      expect(keptToken(other)?.load()).toBeUndefined();
-    forgetToken('a/b', env);
+      expect(openContextTokenStore(other)?.load()).toBeUndefined();
+    deleteContextToken('a/b', env);
     expect(kept?.load()).toBeUndefined();
   });
 
   it('is not kept for what the command line gives, nor without a home', () => {
-    expect(keptToken(of('a', false))).toBeUndefined();
-    expect(keptToken(flagsOf('--user=ops'))).toBeUndefined();
+    expect(openContextTokenStore(of('a', false))).toBeUndefined();
+    expect(openContextTokenStore(flagsOf('--user=ops'))).toBeUndefined();
     const homeless = of('a');
     homeless.context = { name: 'a', protected: false, keepsLogin: true, env: {} };
-    expect(keptToken(homeless)).toBeUndefined();
+    expect(openContextTokenStore(homeless)).toBeUndefined();
   });
 });

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { endpointMistake } from '../../../../src/commands/cli/explain.ts';
+import { diagnoseEndpointTypo } from '../../../../src/commands/cli/explain.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { top } from '../../../support/member.ts';
@@ -67,7 +67,7 @@ it.each([
 it('endpoints that look wrong are told from usual ones', () => {
   const wrong = ['db1', '2379', 'a:2379 b:2379', 'm1=http://a:2379', 'http://a:2380', 'tcp://a:2379', 'http:/a:2379'];
   const usual = ['a:2379', 'https://a:2379/', '[::1]:2379', 'unix://socket', 'httpd:2379'];
-  expect([...wrong, ...usual].filter((endpoint) => endpointMistake(endpoint) !== undefined)).toEqual(wrong);
+  expect([...wrong, ...usual].filter((endpoint) => diagnoseEndpointTypo(endpoint) !== undefined)).toEqual(wrong);
 });
 
 it('a command of watch that cannot take the value is one line of error', async () => {

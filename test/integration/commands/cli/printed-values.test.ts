@@ -3,9 +3,9 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
-import { root } from '../../../../src/commands/client-commands.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { ExitCode } from '../../../../src/commands/process/exit.ts';
-import { utilRoot } from '../../../../src/commands/util-commands.ts';
+import { etcdutlRootCommand } from '../../../../src/commands/util-commands.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { freePorts } from '../../../support/member.ts';
 import { scratch } from '../../../support/scratch.ts';
@@ -76,7 +76,7 @@ describe('a command that prints values', () => {
 /** The names of all commands below one that do something. */
 function commandNames(spec: CommandSpec, above = ''): string[] {
   return (spec.commands ?? []).flatMap((command) => {
-    const { commands } = above + command.name === 'util' ? utilRoot : command;
+    const { commands } = above + command.name === 'util' ? etcdutlRootCommand : command;
     return commands === undefined ? [above + command.name] : commandNames({ ...command, commands }, `${above}${command.name} `);
   });
 }
@@ -216,7 +216,7 @@ describe('on a terminal', () => {
 
   it('every command is run here, or excused', () => {
     const covered = new Set([...listing, ...others].map(([command]) => command));
-    expect([...covered, ...Object.values(excused).flat()].sort()).toEqual(commandNames(root).sort());
+    expect([...covered, ...Object.values(excused).flat()].sort()).toEqual(commandNames(clientRootCommand).sort());
   });
 
   it.each(listing)('data stays text in every format: %s %#', async (...line) => {

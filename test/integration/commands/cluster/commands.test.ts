@@ -3,9 +3,9 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import { forgetRemoval, notedEndpoints, noteRemoval, removalNote } from '../../../../src/commands/cluster/removal-note.ts';
-import { startLines } from '../../../../src/commands/text/start-lines.ts';
-import { linesOf } from '../../../../src/commands/cluster/top/view.ts';
+import { completeMemberRemovalRecord, readRemovalRecordEndpoints, saveMemberRemovalRecord, readMemberRemovalRecord } from '../../../../src/commands/cluster/removal-note.ts';
+import { formatMemberStartCommands } from '../../../../src/commands/text/start-lines.ts';
+import { renderTopLines } from '../../../../src/commands/cluster/top/view.ts';
 import { commandLine, Desk } from '../../../support/command-line.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { nobody } from '../../../support/nobody.ts';
@@ -97,7 +97,7 @@ describe('top', () => {
   const changes = { seconds: 2, keys: [hot('k/1', 20), hot('k/2', 1)], folders: [hot('k/', 21)] };
 
   it('shows figures in columns, and gives up the least missed on a narrow terminal', () => {
-    const lines = linesOf({ load, changes }, { rows: 40, columns: 200 });
+    const lines = renderTopLines({ load, changes }, { rows: 40, columns: 200 });
     expect(lines[0]).toBe('members: 2  revision: 12  leases: 3');
     const cells = lines.slice(2, 5).map((l) => l.trim().split(/ {2,}/));
     expect(cells[0]?.slice(0, 11)).toEqual([
@@ -125,7 +125,7 @@ describe('top', () => {
       '       10  k/1',
       '      0.5  k/2',
     ]);
-    const narrow = linesOf({ load, changes }, { rows: 40, columns: 70 });
+    const narrow = renderTopLines({ load, changes }, { rows: 40, columns: 70 });
     expect(narrow[2]).not.toContain('other/s');
     expect(narrow[2]).toContain('put/s');
     expect((narrow[2] ?? '').length).toBeLessThanOrEqual(70);
@@ -137,9 +137,9 @@ describe('top', () => {
       keys: Array.from({ length: 20 }, (_, i) => hot(`k/${i}`, 40)),
       folders: Array.from({ length: 20 }, (_, i) => hot(`f${i}/`, 40)),
     };
-    for (const rows of [16, 17, 24]) expect(linesOf({ load, changes: many }, { rows, columns: 200 }).length).toBeLessThanOrEqual(rows);
-    expect(linesOf({ load, changes: { ...changes, keys: [], folders: [] } }, { rows: 20, columns: 200 }).at(-1)).toBe('no key changes');
-    expect(linesOf({ load, changes: { ...changes, refused: 'not you' } }, { rows: 20, columns: 200 }).at(-1)).toBe(
+    for (const rows of [16, 17, 24]) expect(renderTopLines({ load, changes: many }, { rows, columns: 200 }).length).toBeLessThanOrEqual(rows);
+    expect(renderTopLines({ load, changes: { ...changes, keys: [], folders: [] } }, { rows: 20, columns: 200 }).at(-1)).toBe('no key changes');
+    expect(renderTopLines({ load, changes: { ...changes, refused: 'not you' } }, { rows: 20, columns: 200 }).at(-1)).toBe(
       'changes are not seen: not you',
     );
   });
@@ -176,33 +176,33 @@ describe('a member that is to join', () => {
   });
 
   it('is started by lines that a shell takes', () => {
-    const lines = startLines("new one's", ['http://10.0.0.3:2380'], [member('m1', 1, 'https'), member('m2', 2, 'https'), member('', 3)]);
+    const lines = formatMemberStartCommands("new one's", ['http://10.0.0.3:2380'], [member('m1', 1, 'https'), member('m2', 2, 'https'), member('', 3)]);
     expect(lines).toContain('and its certificates:');
     expect(lines).toContain(
       `tsetcd server --name 'new one'\\''s' --data-dir /var/lib/new_one_s.etcd --join https://10.0.0.1:1234,https://10.0.0.2:1234 --listen-peer-urls http://10.0.0.3:2380 --listen-client-urls https://10.0.0.3:1234 --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt\n`,
     );
     expect(lines).toContain(`--initial-cluster 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,new one'\\''s=http://10.0.0.3:2380'`);
-    expect(startLines('m2', ['http://10.0.0.2:2380'], [member('m1', 1)])).toContain('data directory:\n');
+    expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)])).toContain('data directory:\n');
     // With an authority for clients the member would want certificates that no client of the others needs.
     const how = { user: 'root', certificate: false };
-    const plain = startLines('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], how);
+    const plain = formatMemberStartCommands('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], how);
     expect(plain).toContain(
       ' --join-user root --join-password-file password.txt --cert-file server.crt --key-file server.key --peer-cert-file',
     );
-    expect(startLines('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], { user: '', certificate: true })).toContain(
+    expect(formatMemberStartCommands('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], { user: '', certificate: true })).toContain(
       '--listen-client-urls https://10.0.0.2:1234 --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --peer-cert-file',
     );
     // etcd's default, which leads each machine to itself.
     const shy = { ...member('m1', 1), clientURLs: ['http://localhost:2379', 'http://[::1]:2379'] };
-    expect(startLines('m2', ['http://10.0.0.2:2380'], [shy])).toContain('--join http://10.0.0.1:2379 ');
-    expect(startLines('m2', ['http://127.0.0.1:2'], [{ ...shy, peerURLs: ['http://127.0.0.1:1'] }])).toContain(
+    expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [shy])).toContain('--join http://10.0.0.1:2379 ');
+    expect(formatMemberStartCommands('m2', ['http://127.0.0.1:2'], [{ ...shy, peerURLs: ['http://127.0.0.1:1'] }])).toContain(
       '--join http://localhost:2379,',
     );
   });
 
   it('has the quota of the cluster, unless that is the default', () => {
     const flags = (quotaBytes: number): unknown =>
-      startLines('m2', ['http://10.0.0.2:2380'], [member('m1', 1)], undefined, [], quotaBytes).match(/--quota-backend-bytes=\S+/g);
+      formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)], undefined, [], quotaBytes).match(/--quota-backend-bytes=\S+/g);
     expect([flags(2 ** 31), flags(8e9)]).toEqual([null, ['--quota-backend-bytes=8000000000', '--quota-backend-bytes=8000000000']]);
   });
 
@@ -213,7 +213,7 @@ describe('a member that is to join', () => {
       clientURLs: [`http://localhost:${port - 1}`],
     });
     const portFor = (peerUrl: string, ...members: Member[]): string | undefined =>
-      / tsetcd .*--listen-client-urls http:\S+:(\d+)/.exec(startLines('new', [peerUrl], members))?.[1];
+      / tsetcd .*--listen-client-urls http:\S+:(\d+)/.exec(formatMemberStartCommands('new', [peerUrl], members))?.[1];
     expect(portFor('http://127.0.0.1:3380', at('localhost', 2380), at('127.0.0.1', 2480))).toBe('3379');
     expect(portFor('http://10.0.0.1:2381', at('10.0.0.1', 2380))).toBe('2382');
     expect(portFor('http://10.0.0.2:3380', at('10.0.0.1', 2380))).toBe('2379');
@@ -222,7 +222,7 @@ describe('a member that is to join', () => {
   it('has the client port of the member that it replaces, unless that still has it', () => {
     const replaced = ['http://10.0.0.2:5000', 'http://localhost:5001'];
     const others = [member('m1', 1), { ...member('m2', 2), clientURLs: replaced }];
-    const line = (peerUrl: string, members: readonly Member[]): string => startLines('new', [peerUrl], members, undefined, replaced);
+    const line = (peerUrl: string, members: readonly Member[]): string => formatMemberStartCommands('new', [peerUrl], members, undefined, replaced);
     expect(line('http://10.0.0.3:2380', others)).toContain('--listen-client-urls http://10.0.0.3:5000\n');
     expect(line('http://10.0.0.2:2381', others.slice(0, 1))).toContain('--listen-client-urls http://10.0.0.2:5000\n');
     expect(line('http://10.0.0.2:2381', others)).toContain('--listen-client-urls http://10.0.0.2:1234\n');
@@ -232,22 +232,22 @@ describe('a member that is to join', () => {
     const env = { XDG_CACHE_HOME: dir };
     const removal = { cluster: 'c1', old: 'm/1', urls: ['http://a:1', 'http://b:1'] };
     const noted = { id: 'ab', endpoints: ['http://c:1', 'http://d:1'], given: ['e:1', 'f:1'], clientUrls: ['http://m:1', 'http://m:2'] };
-    expect(removalNote(removal, env)).toBeUndefined();
-    noteRemoval(removal, noted, env);
-    expect(removalNote(removal, env)).toEqual({ urls: removal.urls, ...noted });
-    expect(notedEndpoints(removal, ['e:1'], env)).toEqual(noted.endpoints);
+    expect(readMemberRemovalRecord(removal, env)).toBeUndefined();
+    saveMemberRemovalRecord(removal, noted, env);
+    expect(readMemberRemovalRecord(removal, env)).toEqual({ urls: removal.urls, ...noted });
+    expect(readRemovalRecordEndpoints(removal, ['e:1'], env)).toEqual(noted.endpoints);
     // Another cluster may have a member of the same name.
-    expect(notedEndpoints(removal, ['g:1'], env)).toEqual([]);
-    expect(notedEndpoints({ ...removal, urls: ['http://a:1'] }, ['e:1'], env)).toEqual([]);
-    for (const other of [{ cluster: 'c2' }, { old: 'm2' }]) expect(removalNote({ ...removal, ...other }, env)).toBeUndefined();
-    forgetRemoval(removal, env, { ...noted, endpoints: ['http://a:2'] });
-    expect(removalNote(removal, env)).toBeUndefined();
-    expect(notedEndpoints(removal, ['e:1'], env)).toEqual(['http://a:2']);
+    expect(readRemovalRecordEndpoints(removal, ['g:1'], env)).toEqual([]);
+    expect(readRemovalRecordEndpoints({ ...removal, urls: ['http://a:1'] }, ['e:1'], env)).toEqual([]);
+    for (const other of [{ cluster: 'c2' }, { old: 'm2' }]) expect(readMemberRemovalRecord({ ...removal, ...other }, env)).toBeUndefined();
+    completeMemberRemovalRecord(removal, env, { ...noted, endpoints: ['http://a:2'] });
+    expect(readMemberRemovalRecord(removal, env)).toBeUndefined();
+    expect(readRemovalRecordEndpoints(removal, ['e:1'], env)).toEqual(['http://a:2']);
     // Notes of earlier versions do not say what was given.
     writeFileSync(join(dir, 'tsetcd/replacing/done-c1-m%2F1'), 'http://a:1\nhttp://b:1\n\nab\nhttp://c:1');
-    expect(notedEndpoints(removal, ['g:1'], env)).toEqual(['http://c:1']);
-    noteRemoval(removal, noted, {});
-    expect(removalNote(removal, {})).toBeUndefined();
+    expect(readRemovalRecordEndpoints(removal, ['g:1'], env)).toEqual(['http://c:1']);
+    saveMemberRemovalRecord(removal, noted, {});
+    expect(readMemberRemovalRecord(removal, {})).toBeUndefined();
     rmSync(join(dir, 'tsetcd'), { recursive: true });
   });
 

@@ -2,29 +2,29 @@
 import { describe, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import { type Visit, visit } from '../../../../src/client/visit.ts';
-import type { Facts } from '../../../../src/commands/cluster/doctor/facts.ts';
-import { judge } from '../../../../src/commands/cluster/doctor/judge.ts';
-import { look } from '../../../../src/commands/cluster/doctor/look.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { type EndpointProbe, probeEndpoint } from '../../../../src/client/visit.ts';
+import type { DoctorFacts } from '../../../../src/commands/cluster/doctor/facts.ts';
+import { diagnoseCluster } from '../../../../src/commands/cluster/doctor/judge.ts';
+import { collectFacts } from '../../../../src/commands/cluster/doctor/look.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 const nowMs = Date.UTC(2026, 0, 1);
 
-function met(host: string, more: Partial<Visit> = {}): Visit {
+function met(host: string, more: Partial<EndpointProbe> = {}): EndpointProbe {
   const { response } = Maintenance.status;
   const status = response.decode(response.encode({ header: { clusterId: 1n, memberId: 1n }, version: '3.7.1', leader: 1n }));
   return { endpoint: `${host}:2379`, address: `http://${host}:2379`, host, secure: false, given: true, status, clockAheadMs: 0, ...more };
 }
 
-function members(...list: readonly Init<Member>[]): readonly Member[] {
+function members(...list: readonly MessageInit<Member>[]): readonly Member[] {
   const { response } = Cluster.memberList;
   return response.decode(response.encode({ members: list })).members;
 }
 
-const well: Facts = {
+const well: DoctorFacts = {
   nowMs,
   visits: [met('10.0.0.1')],
   members: members({ ID: 1n, name: 'm1', peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['http://10.0.0.1:2379'] }),
@@ -36,11 +36,11 @@ const well: Facts = {
   unknownPeers: [],
   unseen: [],
 };
-const ids = (facts: Partial<Facts>): string[] => judge({ ...well, ...facts }, 'tsetcd').findings.map((f) => `${f.severity} ${f.id}`);
+const ids = (facts: Partial<DoctorFacts>): string[] => diagnoseCluster({ ...well, ...facts }, 'tsetcd').findings.map((f) => `${f.severity} ${f.id}`);
 
 describe('doctor', () => {
   it('has nothing against a member elsewhere that is well', () => {
-    expect(judge(well, 'tsetcd')).toEqual({ verdict: 'healthy', members: 1, spare: 0, findings: [], unseen: [] });
+    expect(diagnoseCluster(well, 'tsetcd')).toEqual({ verdict: 'healthy', members: 1, spare: 0, findings: [], unseen: [] });
   });
 
   it('tells of doors that stand open to the network', () => {
@@ -71,12 +71,12 @@ describe('doctor', () => {
     const early = { fromMs: nowMs + dayMs, untilMs: nowMs + 365 * dayMs };
     const knocks = [{ url: 'http://10.0.0.1:2380', door: 'open', why: '', certificate: early }] as const;
     expect([ids({ ownCertificate: early }), ids({ knocks })]).toEqual([['critical certificate-ends'], ['critical certificate-ends']]);
-    expect(judge({ ...well, ownCertificate: early }, 'tsetcd').findings[0]?.what).toMatch(/ is not valid before \d{4}-/);
+    expect(diagnoseCluster({ ...well, ownCertificate: early }, 'tsetcd').findings[0]?.what).toMatch(/ is not valid before \d{4}-/);
   });
 
   it('writes commands that a shell takes as they are meant', () => {
     const evil = met('h', { endpoint: "http://h:1/$(reboot)'; reboot" });
-    const { findings } = judge({ ...well, visits: [evil], users: 1, hasRoot: true, authEnabled: false }, 'tsetcd');
+    const { findings } = diagnoseCluster({ ...well, visits: [evil], users: 1, hasRoot: true, authEnabled: false }, 'tsetcd');
     expect(findings[0]?.remedy.split('  #')[0]).toBe(`tsetcd auth enable --confirm --endpoints='http://h:1/$(reboot)'\\''; reboot'`);
   });
 
@@ -98,9 +98,9 @@ describe('doctor', () => {
       host === 'gone.test' ? Promise.reject(Object.assign(new Error('none'), { code: 'ENOTFOUND' })) : Promise.resolve();
     try {
       const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
-      const facts = await look({ client, lookMs: 3000, deep: false, lookup });
+      const facts = await collectFacts({ client, lookMs: 3000, deep: false, lookup });
       expect(
-        judge(facts, 'tsetcd')
+        diagnoseCluster(facts, 'tsetcd')
           .findings.map((f) => `${f.severity} ${f.id}`)
           .filter((id) => id.endsWith('peer')),
       ).toEqual(found);
@@ -119,9 +119,9 @@ describe('doctor', () => {
     };
     const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
     try {
-      const facts = await look({ client, lookMs: 3000, deep: false, lookup });
-      expect(judge(facts, 'tsetcd').findings.map((f) => f.id)).toEqual(['unknown-peer', 'advertises-loopback']);
-      const nowhere = await visit('http://gone.test:2379', true, { client, lookMs: 3000, lookup });
+      const facts = await collectFacts({ client, lookMs: 3000, deep: false, lookup });
+      expect(diagnoseCluster(facts, 'tsetcd').findings.map((f) => f.id)).toEqual(['unknown-peer', 'advertises-loopback']);
+      const nowhere = await probeEndpoint('http://gone.test:2379', true, { client, lookMs: 3000, lookup });
       expect(nowhere.trouble?.kind).toBe('unknown-name');
     } finally {
       await fake.close();

@@ -5,20 +5,20 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { judge } from '../../../../src/commands/cluster/doctor/judge.ts';
-import { look } from '../../../../src/commands/cluster/doctor/look.ts';
+import { diagnoseCluster } from '../../../../src/commands/cluster/doctor/judge.ts';
+import { collectFacts } from '../../../../src/commands/cluster/doctor/look.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { Listener } from '../../../../src/wire/listener.ts';
+import { ClientListener } from '../../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 
-async function serving(table: HandlerTable): Promise<Listener> {
-  const listener = new Listener({
+async function serving(table: GrpcHandlerTable): Promise<ClientListener> {
+  const listener = new ClientListener({
     grpc: new GrpcServer({ table, limits: defaultWireLimits, clock: new RealClock() }),
     http: (_request, response) => response.abort(),
   });
@@ -27,8 +27,8 @@ async function serving(table: HandlerTable): Promise<Listener> {
 }
 
 /** A member of 3.4, which has no method that tells whether there is authentication. */
-function old(authEnabled: boolean): Promise<Listener> {
-  const table = new HandlerTable();
+function old(authEnabled: boolean): Promise<ClientListener> {
+  const table = new GrpcHandlerTable();
   table.addUnary(Maintenance.status, (call) => call.replyEncoded([Maintenance.status.response.encode({ version: '3.4.23' })]));
   table.addUnary(Cluster.memberList, (call) => call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]));
   table.addUnary(Auth.userList, (call) =>
@@ -44,14 +44,14 @@ it.each([
   const member = await old(authEnabled);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    expect(await look({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() })).toMatchObject(seen);
+    expect(await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() })).toMatchObject(seen);
   } finally {
     await member.close(0);
   }
 });
 
 it('knows the alarms from the status of members when the list of alarms gets no answer', async () => {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const errors = ['alarm:CORRUPT', 'memberID:7 alarm:NOSPACE ', 'etcdserver: no leader'];
   table.addUnary(Maintenance.status, (call) =>
     call.replyEncoded([Maintenance.status.response.encode({ header: { memberId: 1n }, version: '3.7.1', leader: 1n, errors })]),
@@ -61,7 +61,7 @@ it('knows the alarms from the status of members when the list of alarms gets no 
   const member = await serving(table);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    const { alarms } = await look({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() });
+    const { alarms } = await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() });
     expect(alarms).toEqual([
       { memberID: 0n, alarm: 2 },
       { memberID: 7n, alarm: 1 },
@@ -75,7 +75,7 @@ it.each([
   ['has lost the others meanwhile', [1n, 0n], { leader: 0n, isStalled: false }],
   ['still knows a leader', [1n, 1n], { leader: 1n, isStalled: true }],
 ])('looks again at a member that held a call: one that %s', async (_, leaders, seen) => {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const left = [...leaders];
   table.addUnary(Maintenance.status, (call) =>
     call.replyEncoded([Maintenance.status.response.encode({ header: { memberId: 1n }, version: '3.7.1', leader: left.shift() ?? 0n })]),
@@ -87,18 +87,18 @@ it.each([
   const member = await serving(table);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    const { visits, isStalled } = await look({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() });
+    const { visits, isStalled } = await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() });
     expect({ leader: visits[0]?.status?.leader, isStalled }).toEqual(seen);
   } finally {
     await member.close(0);
   }
 });
 
-const listOf = (urls: readonly string[]): Init<Member>[] =>
+const listOf = (urls: readonly string[]): MessageInit<Member>[] =>
   urls.map((url, i) => ({ ID: BigInt(i + 1), name: `m${i + 1}`, clientURLs: [url], peerURLs: [] }));
 
 it('asks those that know a leader for what a member that is cut off cannot answer', async () => {
-  const tables = [new HandlerTable(), new HandlerTable()] as const;
+  const tables = [new GrpcHandlerTable(), new GrpcHandlerTable()] as const;
   const urls: string[] = [];
   tables.forEach((table, i) => {
     const header = { memberId: BigInt(i + 1) };
@@ -119,7 +119,7 @@ it('asks those that know a leader for what a member that is cut off cannot answe
   urls.push(...members.map((m) => `http://127.0.0.1:${m.port}`));
   try {
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
-    const facts = await look({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() });
+    const facts = await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() });
     expect(facts).toMatchObject({ alarms: [{ memberID: 2n }], authEnabled: true, isStalled: false });
   } finally {
     await Promise.all(members.map((m) => m.close(0)));
@@ -130,7 +130,7 @@ it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a heal
   const fake = await FakeCluster.start([{ member: { ID: 0n, clientURLs: ['127.0.0.1:9'] } }]);
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
-    const report = judge(await look({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const report = diagnoseCluster(await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
     expect(report).toMatchObject({ verdict: 'unknown', members: 0, findings: [] });
     expect(report.unseen).toContainEqual(expect.stringContaining('a gRPC proxy answers'));
   } finally {
@@ -139,7 +139,7 @@ it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a heal
 });
 
 it('a load balancer that leads to a member which hangs leads to the others, too, when it is asked again', async () => {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const header = { clusterId: 7n, memberId: 1n };
   const urls: string[] = [];
   table.addUnary(Maintenance.status, (call) =>
@@ -164,7 +164,7 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
   urls.push(url, url, url);
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
-    const report = judge(await look({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const report = diagnoseCluster(await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
     expect(report.members).toBe(3);
     expect(report.findings.map((f) => f.what)).toContainEqual(
       expect.stringContaining('leads to several members, and one of them accepts connections, but does not answer'),
@@ -189,7 +189,7 @@ it('an endpoint that was too busy to refuse at first is told by its refusal', as
   await once(busy, 'listening');
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${(busy.address() as AddressInfo).port}`] };
-    const { findings } = judge(await look({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const { findings } = diagnoseCluster(await collectFacts({ client, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
     expect(findings.map((f) => f.id)).toEqual(['not-etcd']);
   } finally {
     busy.close();
@@ -201,7 +201,7 @@ it('an endpoint that was too busy to refuse at first is told by its refusal', as
 it('a member that was too busy to answer at first is not away', async () => {
   const members = listOf(['', '']);
   const tables = members.map(({ ID: memberId = 0n }) => {
-    const table = new HandlerTable();
+    const table = new GrpcHandlerTable();
     const header = { clusterId: 7n, memberId };
     table.addUnary(Maintenance.status, (call) =>
       call.replyEncoded([Maintenance.status.response.encode({ header, version: '3.7.1', leader: 1n })]),
@@ -226,7 +226,7 @@ it('a member that was too busy to answer at first is not away', async () => {
   members.splice(0, 2, ...listOf(urls));
   try {
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
-    const report = judge(await look({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
+    const report = diagnoseCluster(await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }), 'tsetcd');
     expect([isBusy, report.findings.filter((f) => f.severity === 'critical')]).toEqual([false, []]);
   } finally {
     busy.close();
@@ -236,7 +236,7 @@ it('a member that was too busy to answer at first is not away', async () => {
 });
 
 it('a load balancer that led only the question for the members to one that hangs is asked again', async () => {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const header = { clusterId: 7n, memberId: 1n };
   const urls: string[] = [];
   let asked = 0;
@@ -251,7 +251,7 @@ it('a load balancer that led only the question for the members to one that hangs
   urls.push(url, url, url);
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
-    expect((await look({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() })).members).toHaveLength(3);
+    expect((await collectFacts({ client, lookMs: 1500, deep: false, lookup: () => Promise.resolve() })).members).toHaveLength(3);
   } finally {
     await member.close(0);
   }
@@ -262,7 +262,7 @@ it('a member that was asked earlier than the others does not lag', async () => {
   const entries = [[1000, 9000], [9000]] as const;
   const members = await Promise.all(
     entries.map((left, i) => {
-      const table = new HandlerTable();
+      const table = new GrpcHandlerTable();
       let asked = 0;
       table.addUnary(Maintenance.status, (call) => {
         const at = left[asked++] ?? 9000;
@@ -274,7 +274,7 @@ it('a member that was asked earlier than the others does not lag', async () => {
   );
   try {
     const client = { connect: connectHttp2, endpoints: members.map((m) => `http://127.0.0.1:${m.port}`) };
-    const { visits } = await look({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
+    const { visits } = await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
     expect(visits.map((v) => v.status?.raftAppliedIndex)).toEqual([9000, 9000]);
   } finally {
     await Promise.all(members.map((m) => m.close(0)));
@@ -295,7 +295,7 @@ it.each([
   const fake = await FakeCluster.start([{ metrics }]);
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
-    const { paces } = await look({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
+    const { paces } = await collectFacts({ client, lookMs: 20_000, deep: false, lookup: () => Promise.resolve() });
     expect(paces?.[0]?.metrics?.all('etcd_disk_wal_fsync_duration_seconds_bucket')[1]?.value).toBe(7 + (slow[readings - 1] ?? 0));
     expect(read).toBe(readings);
   } finally {

@@ -7,7 +7,7 @@ import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { type Load, Readings } from '../../../../src/commands/cluster/top/readings.ts';
+import { type ClusterLoad, ClusterLoadSampler } from '../../../../src/commands/cluster/top/readings.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, replace } from '../../../support/command-line.ts';
 import { nobody } from '../../../support/nobody.ts';
@@ -18,7 +18,7 @@ describe('figures', () => {
   let one: ScriptedMember;
   let two: ScriptedMember;
   let client: Client;
-  let readings: Readings;
+  let readings: ClusterLoadSampler;
   /** Samples of the first member's metrics. */
   let samples: Record<string, number>;
   let members: Member[];
@@ -66,7 +66,7 @@ describe('figures', () => {
         .join('');
     const options = { endpoints: [one.endpoint], connect: connectHttp2 };
     client = new Client(options);
-    readings = new Readings({ client: options, lookMs: 5000, lookup: () => Promise.resolve() }, client);
+    readings = new ClusterLoadSampler({ client: options, lookMs: 5000, lookup: () => Promise.resolve() }, client);
     nowMs = 1000;
     vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   });
@@ -76,7 +76,7 @@ describe('figures', () => {
     client.close();
     await Promise.all([one.close(), two.close()]);
   });
-  const loads = ({ members: of }: Load): unknown[] =>
+  const loads = ({ members: of }: ClusterLoad): unknown[] =>
     of.map(({ name, role, lag, watchers, dbBytes, away }) => [name, role, lag, watchers, dbBytes, away]);
 
   it('of the first reading are those that need no other', async () => {

@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { bytesFlag } from '../../../../src/commands/data/find.ts';
-import { badArgs } from '../../../../src/commands/process/exit.ts';
+import { parseByteSizeFlag } from '../../../../src/commands/data/find.ts';
+import { badArgsError } from '../../../../src/commands/process/exit.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 
@@ -19,11 +19,11 @@ it.each([
   ['64Ki', 65_536],
   ['2MiB', 2_097_152],
 ])('%s are %d bytes', (text, bytes) => {
-  expect(bytesFlag('larger', text)).toBe(bytes);
+  expect(parseByteSizeFlag('larger', text)).toBe(bytes);
 });
 
 it.each(['', 'k', '1g', '-1', '1.', '.5k', '1 k', '1kk'])('%j is no size', (text) => {
-  expect(() => bytesFlag('larger', text)).toThrow(badArgs(`bad size for --larger: ${JSON.stringify(text)}; write 100k or 1.5M`));
+  expect(() => parseByteSizeFlag('larger', text)).toThrow(badArgsError(`bad size for --larger: ${JSON.stringify(text)}; write 100k or 1.5M`));
 });
 
 it('files are found in folders up to 32 deep', async () => {

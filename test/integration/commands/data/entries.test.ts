@@ -2,7 +2,7 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { openEntries, type EntryFile } from '../../../../src/commands/data/entries.ts';
+import { openKeyValueFile, type KeyValueFile } from '../../../../src/commands/data/entries.ts';
 import { scratch } from '../../../support/scratch.ts';
 
 const dir = scratch().dir;
@@ -15,7 +15,7 @@ interface Row {
   readonly line: number;
 }
 
-async function rowsOf(file: EntryFile): Promise<Row[]> {
+async function rowsOf(file: KeyValueFile): Promise<Row[]> {
   const rows: Row[] = [];
   for await (const { entry, line } of file.read())
     rows.push({ key: Buffer.from(entry.key).toString('latin1'), value: Buffer.from(entry.value).toString('utf8'), line });
@@ -25,7 +25,7 @@ async function rowsOf(file: EntryFile): Promise<Row[]> {
 /** All pairs of a file with this content, as `key=value@line`. */
 async function read(content: string | Uint8Array, as = name): Promise<string[]> {
   writeFileSync(as, content);
-  const file = await openEntries(as);
+  const file = await openKeyValueFile(as);
   try {
     return (await rowsOf(file)).map(({ key, value, line }) => `${key}=${value}@${line}`);
   } finally {
@@ -157,7 +157,7 @@ describe('what is read', () => {
   it('a file can be read again, tells how far it is, and what was exported', async () => {
     const text = '{"export":1,"prefix_base64":"cC8=","revision":9}\n{"key":"p/a","value":"1"}\n{"key":"p/b","value":"2"}\n{"end":true}\n';
     writeFileSync(name, text);
-    const file = await openEntries(name);
+    const file = await openKeyValueFile(name);
     expect(Buffer.from(file.prefix ?? []).toString()).toBe('p/');
     expect(file.bytes).toBe(text.length);
     expect(file.name).toBe(name);
@@ -171,7 +171,7 @@ describe('what is read', () => {
 
   it('YAML tells how far it is as well: the last pair is the end of it', async () => {
     writeFileSync(name, '- key: a\n  value: 1\n- key: b\n  value: 2\n');
-    const file = await openEntries(name);
+    const file = await openKeyValueFile(name);
     const at: number[] = [];
     for await (const placed of file.read()) at.push(placed.at);
     expect(at).toEqual([file.bytes / 2, file.bytes]);
@@ -181,7 +181,7 @@ describe('what is read', () => {
 
   it('a lease and its seconds', async () => {
     writeFileSync(name, '{"key":"a","value":"1","lease":"00ff","ttl":60}\n{"key":"b","value":"1"}\n');
-    const file = await openEntries(name);
+    const file = await openKeyValueFile(name);
     const leases: unknown[] = [];
     for await (const { entry } of file.read()) leases.push([entry.lease, entry.ttlSeconds]);
     expect(leases).toEqual([
@@ -278,7 +278,7 @@ describe('what is refused', () => {
   });
 
   it('a file that is not there', async () => {
-    await expect(openEntries(join(dir, 'none'))).rejects.toMatchObject({
+    await expect(openKeyValueFile(join(dir, 'none'))).rejects.toMatchObject({
       exit: 6,
       message: `open ${join(dir, 'none')}: no such file or directory`,
     });

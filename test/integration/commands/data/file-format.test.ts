@@ -2,14 +2,14 @@
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openEntries } from '../../../../src/commands/data/entries.ts';
-import { textBytesMax, yamlBytesMax } from '../../../../src/commands/data/input-text.ts';
+import { openKeyValueFile } from '../../../../src/commands/data/entries.ts';
+import { inputTextBytesMax, yamlBytesMax } from '../../../../src/commands/data/input-text.ts';
 import { scratch } from '../../../support/scratch.ts';
 
 const { dir } = scratch();
 
 async function pairsOf(name: string): Promise<string[]> {
-  const file = await openEntries(join(dir, name));
+  const file = await openKeyValueFile(join(dir, name));
   try {
     const pairs: string[] = [];
     for await (const { entry } of file.read()) pairs.push(`${Buffer.from(entry.key).toString()}=${Buffer.from(entry.value).toString()}`);
@@ -128,7 +128,7 @@ describe('large input', () => {
   });
 
   it.each([
-    ['f.env', 'A=1\nB=', textBytesMax, 2],
+    ['f.env', 'A=1\nB=', inputTextBytesMax, 2],
     ['f.yaml', 'export: 1\nrevision: 2\nkeys:\n  - key: a\n    value: ', yamlBytesMax, 5],
   ])('in one line of %s meets the limit', async (name, start, bytesMax, line) => {
     writeFileSync(join(dir, name), start);

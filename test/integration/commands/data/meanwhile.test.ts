@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -22,16 +22,16 @@ afterEach(() => {
 });
 
 /** Does something right before each transaction of commands that fits. */
-function before(fits: (txn: Init<TxnRequest>) => boolean, act: () => Promise<unknown>): void {
-  const call = Invocation.prototype.call;
-  vi.spyOn(Invocation.prototype, 'call').mockImplementation(async function (this: Invocation, method: MethodDef, request, options) {
-    if (method.path === KV.txn.path && fits(request as Init<TxnRequest>)) await act();
+function before(fits: (txn: MessageInit<TxnRequest>) => boolean, act: () => Promise<unknown>): void {
+  const call = CommandInvocation.prototype.call;
+  vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (this: CommandInvocation, method: MethodDef, request, options) {
+    if (method.path === KV.txn.path && fits(request as MessageInit<TxnRequest>)) await act();
     return call.call(this, method, request as object, options);
   } as typeof call);
 }
-const writes = ({ compare }: Init<TxnRequest>): boolean => (compare?.length ?? 0) > 0;
+const writes = ({ compare }: MessageInit<TxnRequest>): boolean => (compare?.length ?? 0) > 0;
 /** The first of them only. */
-const once = (fits: (txn: Init<TxnRequest>) => boolean): ((txn: Init<TxnRequest>) => boolean) => {
+const once = (fits: (txn: MessageInit<TxnRequest>) => boolean): ((txn: MessageInit<TxnRequest>) => boolean) => {
   let done = false;
   return (txn) => !done && (done = fits(txn));
 };
@@ -147,8 +147,8 @@ describe('an import', () => {
       { key: 'b', value: '1', lease: 'ff', ttl: 0 },
     ];
     const granted: unknown[] = [];
-    const call = Invocation.prototype.call;
-    vi.spyOn(Invocation.prototype, 'call').mockImplementation(async function (this: Invocation, method: MethodDef, request, options) {
+    const call = CommandInvocation.prototype.call;
+    vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (this: CommandInvocation, method: MethodDef, request, options) {
       if (method.name === 'LeaseGrant') granted.push(request);
       return call.call(this, method, request as object, options);
     } as typeof call);

@@ -6,8 +6,8 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it, vi } from 'vitest';
 import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import { eachChange, type KeyChange } from '../../../../src/client/key-history.ts';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
+import { forEachHistoryEvent, type KeyChange } from '../../../../src/client/key-history.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { random } from '../../../support/random.ts';
 import { scratch } from '../../../support/scratch.ts';
@@ -102,9 +102,9 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
     const absent = new Set(['a/', 'b/'].flatMap((prefix) => names.map((n) => prefix + n)).filter((key) => !Object.hasOwn(there, key)));
     const others = new Others(random(seed + 1_000_000));
     const from = ((await client.get('a/10')).header?.revision ?? 0) + 1;
-    const call = Invocation.prototype.call;
-    const calls = vi.spyOn(Invocation.prototype, 'call').mockImplementation(async function (
-      this: Invocation,
+    const call = CommandInvocation.prototype.call;
+    const calls = vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (
+      this: CommandInvocation,
       method: MethodDef,
       request,
       options,
@@ -134,7 +134,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
       last.set(key, change);
     };
     const all = new Uint8Array(1);
-    if (to >= from) await eachChange(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
+    if (to >= from) await forEachHistoryEvent(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
     // Whatever the command did not do it tells.
     const named = [...ran.stderr.matchAll(/^ {2}(\S+)$/gm)].map(([, key = '']) => key);
     expect(ran.code, ran.stderr).toBe(ran.stderr === '' || ran.stderr === 'nothing was changed\n' ? 0 : 1);

@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -123,8 +123,8 @@ describe('export', () => {
     const file = at('both.jsonl');
     // The other one begins when this one has opened its file, and is still writing when it ends.
     let other = 0;
-    const call = Invocation.prototype.client;
-    vi.spyOn(Invocation.prototype, 'client').mockImplementation(async function (this: Invocation) {
+    const call = CommandInvocation.prototype.client;
+    vi.spyOn(CommandInvocation.prototype, 'client').mockImplementation(async function (this: CommandInvocation) {
       const client = await call.call(this);
       if (existsSync(`${file}.part`) && other === 0) {
         rmSync(`${file}.part`);

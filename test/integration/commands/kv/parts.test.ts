@@ -7,8 +7,8 @@ import { Auth, KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { History } from '../../../../src/api/gen/tsetcdpb.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { isDivisible, rangeParts } from '../../../../src/commands/kv/range-parts.ts';
-import { outputDone } from '../../../../src/commands/process/output.ts';
+import { canPaginateRange, readRangeInParts } from '../../../../src/commands/kv/range-parts.ts';
+import { drainStdout } from '../../../../src/commands/process/output.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { commandLine, Desk, type RanBytes, type RunningLine } from '../../../support/command-line.ts';
 import { ScriptedMember } from '../scripted-member.ts';
@@ -32,7 +32,7 @@ describe('a range in parts', () => {
     });
   });
   afterEach(async () => {
-    await outputDone();
+    await drainStdout();
     client.close();
     await member.close();
   });
@@ -40,7 +40,7 @@ describe('a range in parts', () => {
   async function read(limit = 0): Promise<string[]> {
     const all: string[] = [];
     const reader = { client, timeoutMs: 5000, restBytesMax: 0 };
-    for await (const { kvs } of rangeParts(reader, { key: Buffer.from('k'), rangeEnd: Buffer.from('l'), limit }))
+    for await (const { kvs } of readRangeInParts(reader, { key: Buffer.from('k'), rangeEnd: Buffer.from('l'), limit }))
       all.push(...kvs.map((kv) => Buffer.from(kv.key).toString()));
     return all;
   }
@@ -82,7 +82,7 @@ describe('a range in parts', () => {
     expect(await read(128)).toHaveLength(128);
     expect(limits()).toEqual([128]);
     const range = { key: Buffer.from('k'), rangeEnd: Buffer.from('l') };
-    expect(isDivisible(range)).toBe(true);
+    expect(canPaginateRange(range)).toBe(true);
     for (const more of [
       { rangeEnd: Buffer.alloc(0) },
       { sortOrder: 1 },
@@ -93,7 +93,7 @@ describe('a range in parts', () => {
       { minCreateRevision: 1 },
       { maxCreateRevision: 1 },
     ])
-      expect(isDivisible({ ...range, ...more }), Object.keys(more).join()).toBe(false);
+      expect(canPaginateRange({ ...range, ...more }), Object.keys(more).join()).toBe(false);
   });
 });
 

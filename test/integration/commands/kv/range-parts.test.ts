@@ -1,8 +1,8 @@
 // A long range comes whole and as of one revision, in whichever way it is read.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { op, type Client } from '../../../../src/client/index.ts';
-import { rangeParts, type RangeReader } from '../../../../src/commands/kv/range-parts.ts';
-import { outputDone } from '../../../../src/commands/process/output.ts';
+import { readRangeInParts, type RangeReadOptions } from '../../../../src/commands/kv/range-parts.ts';
+import { drainStdout } from '../../../../src/commands/process/output.ts';
 import { startMember, type EmbeddedMember } from '../../../../src/server/embed.ts';
 
 let member: EmbeddedMember;
@@ -19,15 +19,15 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   // Reading by parts has standard output written later, in whatever else this process runs as well.
-  await outputDone();
+  await drainStdout();
   await member.close();
 });
 
-async function read(reader: Partial<RangeReader>, limit = 0): Promise<{ names: string[]; parts: number; revision: number }> {
+async function read(reader: Partial<RangeReadOptions>, limit = 0): Promise<{ names: string[]; parts: number; revision: number }> {
   const names: string[] = [];
   const revisions = new Set<number>();
   let parts = 0;
-  for await (const { head, kvs } of rangeParts({ client: member.client, timeoutMs: 10_000, ...reader }, { ...range, limit })) {
+  for await (const { head, kvs } of readRangeInParts({ client: member.client, timeoutMs: 10_000, ...reader }, { ...range, limit })) {
     parts++;
     revisions.add(head.header?.revision ?? 0);
     for (const kv of kvs) names.push(`${String(kv.key)} ${kv.value.length}`);

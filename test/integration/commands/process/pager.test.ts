@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tty from 'node:tty';
 import { afterEach, expect, it } from 'vitest';
-import { page, pagerOf } from '../../../../src/commands/process/pager.ts';
+import { printWithPager, resolvePagerCommand } from '../../../../src/commands/process/pager.ts';
 import { replace } from '../../../support/command-line.ts';
 
 let restore = (): void => undefined;
@@ -12,7 +12,7 @@ afterEach(() => restore());
 const chosen = (env: NodeJS.ProcessEnv, wanted = true, terminal = true): string | undefined => {
   restore = replace(tty, { isatty: () => terminal });
   try {
-    return pagerOf({ env, wanted });
+    return resolvePagerCommand({ env, wanted });
   } finally {
     restore();
   }
@@ -38,7 +38,7 @@ it('only what is longer than the screen goes through it', () => {
   try {
     const env = { PATH: process.env['PATH'] };
     const long = 'line\n'.repeat((process.stdout.rows ?? 24) + 1);
-    page(long, `cat > ${file}; echo "$LESS" >> ${file}`, env);
+    printWithPager(long, `cat > ${file}; echo "$LESS" >> ${file}`, env);
     expect(readFileSync(file, 'utf8')).toBe(`${long}FRSX\n`);
   } finally {
     rmSync(dir, { recursive: true });

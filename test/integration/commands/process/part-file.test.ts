@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { PartFile, WrittenByOther } from '../../../../src/commands/process/part-file.ts';
+import { AtomicFileWriter, ConcurrentFileWriteError } from '../../../../src/commands/process/part-file.ts';
 
 let dir: string;
 let name: string;
@@ -16,13 +16,13 @@ const read = (): string => readFileSync(name, 'utf8');
 
 it('the name is there when the file is whole, and nothing else is left', () => {
   writeFileSync(`${name}.part`, 'left by a killed run');
-  const file = new PartFile(name);
+  const file = new AtomicFileWriter(name);
   file.write(Buffer.from('one '));
   expect(readdirSync(dir)).toEqual(['file.part']);
   file.write(Buffer.from('two'));
   file.finish();
   expect([readdirSync(dir), read()]).toEqual([['file'], 'one two']);
-  const other = new PartFile(name);
+  const other = new AtomicFileWriter(name);
   other.write(Buffer.from('half'));
   other.abandon();
   expect([readdirSync(dir), read()]).toEqual([['file'], 'one two']);
@@ -30,12 +30,12 @@ it('the name is there when the file is whole, and nothing else is left', () => {
 
 it('of two that write at once, the later writes the file, whichever ends first', () => {
   for (const laterEndsFirst of [false, true]) {
-    const first = new PartFile(name);
+    const first = new AtomicFileWriter(name);
     first.write(Buffer.from('first'));
-    const later = new PartFile(name);
+    const later = new AtomicFileWriter(name);
     later.write(Buffer.from('la'));
     const endFirst = (): void => {
-      expect(() => first.finish()).toThrow(WrittenByOther);
+      expect(() => first.finish()).toThrow(ConcurrentFileWriteError);
       first.abandon();
     };
     if (!laterEndsFirst) endFirst();

@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import tty from 'node:tty';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { runCommand } from '../../../../src/commands/process/child.ts';
-import { listenText, notifyInit, takenText, tcpAddress } from '../../../../src/commands/process/daemon.ts';
-import { ioText } from '../../../../src/commands/process/io-text.ts';
-import { logLine } from '../../../../src/commands/process/log-line.ts';
+import { runChildCommand } from '../../../../src/commands/process/child.ts';
+import { formatListenError, notifySystemdReady, addressInUseMessage, parseTcpAddress } from '../../../../src/commands/process/daemon.ts';
+import { formatIoError } from '../../../../src/commands/process/io-text.ts';
+import { formatToolLogLine } from '../../../../src/commands/process/log-line.ts';
 import { askPassword } from '../../../../src/commands/process/password.ts';
-import { exactCommand, rawVariables } from '../../../../src/commands/process/raw-arguments.ts';
-import { aborted, forgetSignals, stopSignal } from '../../../../src/commands/process/signals.ts';
-import { wholeFileName } from '../../../../src/commands/process/whole-file.ts';
-import { fromBytes } from '../../../../src/commands/text/quote.ts';
+import { byteExactCommand, readRawEnv } from '../../../../src/commands/process/raw-arguments.ts';
+import { waitForAbort, removeSignalHandlers, createStopSignal } from '../../../../src/commands/process/signals.ts';
+import { resolveAtomicWriteTarget } from '../../../../src/commands/process/whole-file.ts';
+import { bytesToArgument } from '../../../../src/commands/text/quote.ts';
 import { freshInput, replace } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 
@@ -53,14 +53,14 @@ describe('signals', () => {
     let now = 1000;
     vi.spyOn(performance, 'now').mockImplementation(() => now);
     let busy = true;
-    const stop = stopSignal(() => busy);
+    const stop = createStopSignal(() => busy);
     const listeners = own();
     expect(listeners).toHaveLength(2);
     expect(stop.aborted).toBe(false);
-    const over = aborted(stop);
+    const over = waitForAbort(stop);
     listeners[0]?.('SIGINT');
     await over;
-    await aborted(stop);
+    await waitForAbort(stop);
     listeners[1]?.('SIGTERM');
     expect([killed, own().length]).toEqual([[], 2]);
     busy = false;
@@ -73,8 +73,8 @@ describe('signals', () => {
   });
 
   it('are forgotten when the command is over', () => {
-    stopSignal();
-    forgetSignals();
+    createStopSignal();
+    removeSignalHandlers();
     expect(own()).toEqual([]);
   });
 });
@@ -101,16 +101,16 @@ describe('a child', () => {
     [['no-such-program'], [1, 'exec: "no-such-program": executable file not found in $PATH']],
     [['/'], [1, 'spawn / EACCES']],
   ])('%j ends so', async (words, ending) => {
-    const failure = await runCommand(words, path);
+    const failure = await runChildCommand(words, path);
     expect(failure && [failure.exit, failure.message]).toEqual(ending);
   });
 
   it('gets words and variables with the bytes that they have', () => {
-    const bytes = (hex: string): string => fromBytes(Buffer.from(hex, 'hex'));
+    const bytes = (hex: string): string => bytesToArgument(Buffer.from(hex, 'hex'));
     const plain = { words: ['a', "b'c"], env: { A: 'ü' } };
-    expect(exactCommand(plain.words, plain.env)).toEqual(plain);
+    expect(byteExactCommand(plain.words, plain.env)).toEqual(plain);
     const show = 'printf "%s|" "$@" "$GIVEN" | od -An -tx1 | tr -d " \\n"';
-    const { words, env } = exactCommand(['sh', '-c', show, 'sh', "it's", '', bytes('61ff62fe')], {
+    const { words, env } = byteExactCommand(['sh', '-c', show, 'sh', "it's", '', bytes('61ff62fe')], {
       ...path,
       GIVEN: bytes('78c3'),
       'not-a.name': bytes('ff'),
@@ -122,9 +122,9 @@ describe('a child', () => {
 
   it('variables that Node reads well are left alone', () => {
     const env = { A: 'ü', B: undefined };
-    expect(rawVariables(env)).toBe(env);
+    expect(readRawEnv(env)).toBe(env);
     // Not one that this process was started with: nothing better is known of it.
-    expect(rawVariables({ TSETCD_NO_SUCH: 'a\ufffd', A: '1' })).toEqual({ TSETCD_NO_SUCH: 'a\ufffd', A: '1' });
+    expect(readRawEnv({ TSETCD_NO_SUCH: 'a\ufffd', A: '1' })).toEqual({ TSETCD_NO_SUCH: 'a\ufffd', A: '1' });
   });
 });
 
@@ -219,35 +219,35 @@ describe('a process that serves', () => {
     ['a', undefined],
     ['http://a:1', undefined],
   ])('the address %s', (text, address) => {
-    expect(tcpAddress(text)).toEqual(address);
+    expect(parseTcpAddress(text)).toEqual(address);
   });
 
   it('says in the words of Go why it cannot listen', () => {
     const failed = (code: string, more: object = { address: '127.0.0.1', port: 1 }): Error =>
       Object.assign(new Error('oh'), { code, ...more });
-    expect(['EADDRINUSE', 'EADDRNOTAVAIL', 'EACCES', 'EOTHER'].map((code) => listenText(failed(code)))).toEqual([
+    expect(['EADDRINUSE', 'EADDRNOTAVAIL', 'EACCES', 'EOTHER'].map((code) => formatListenError(failed(code)))).toEqual([
       'listen tcp 127.0.0.1:1: bind: address already in use',
       'listen tcp 127.0.0.1:1: bind: cannot assign requested address',
       'listen tcp 127.0.0.1:1: bind: permission denied',
       'oh',
     ]);
-    expect(listenText(failed('EACCES', {}))).toBe('listen tcp :: bind: permission denied');
-    expect(listenText(failed('EADDRNOTAVAIL', { address: 'fd00:7::1', port: 7380 }))).toBe(
+    expect(formatListenError(failed('EACCES', {}))).toBe('listen tcp :: bind: permission denied');
+    expect(formatListenError(failed('EADDRNOTAVAIL', { address: 'fd00:7::1', port: 7380 }))).toBe(
       'listen tcp [fd00:7::1]:7380: bind: cannot assign requested address',
     );
-    expect(listenText(failed('EACCES', { address: '/run/x', port: -1 }))).toBe('listen unix /run/x: bind: permission denied');
-    expect(takenText(failed('EADDRINUSE'))).toBe('port 1 of 127.0.0.1 is taken by another program: a member that runs already?');
-    expect(takenText(failed('EACCES'))).toBeUndefined();
+    expect(formatListenError(failed('EACCES', { address: '/run/x', port: -1 }))).toBe('listen unix /run/x: bind: permission denied');
+    expect(addressInUseMessage(failed('EADDRINUSE'))).toBe('port 1 of 127.0.0.1 is taken by another program: a member that runs already?');
+    expect(addressInUseMessage(failed('EACCES'))).toBeUndefined();
   });
 
   it('tells of its readiness only where somebody wants to know', () => {
     const told: string[] = [];
-    notifyInit({ ...silentLog, info: (text: string) => void told.push(text) } as Log, {});
+    notifySystemdReady({ ...silentLog, info: (text: string) => void told.push(text) } as Log, {});
     expect(told).toEqual(['notifying init daemon', 'successfully notified init daemon']);
   });
 
   it('a line of its log has the time with six digits', () => {
-    const line = JSON.parse(logLine('warn', 'text', { a: 1 })) as Record<string, string>;
+    const line = JSON.parse(formatToolLogLine('warn', 'text', { a: 1 })) as Record<string, string>;
     expect(line).toEqual({ level: 'warn', ts: line['ts'], logger: 'etcd-client', msg: 'text', a: 1 });
     expect(line['ts']).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}000Z$/);
   });
@@ -261,20 +261,20 @@ describe('files', () => {
     symlinkSync('to-none', at('to-link'));
     symlinkSync('folder/none', at('to-none'));
     const real = realpathSync(place.dir);
-    expect(['file', 'to-file', 'to-link', 'none', 'folder'].map((name) => wholeFileName(at(name)))).toEqual([
+    expect(['file', 'to-file', 'to-link', 'none', 'folder'].map((name) => resolveAtomicWriteTarget(at(name)))).toEqual([
       join(real, 'file'),
       join(real, 'file'),
       at('folder/none'),
       at('none'),
       at('folder'),
     ]);
-    expect(wholeFileName('/dev/null')).toBeUndefined();
+    expect(resolveAtomicWriteTarget('/dev/null')).toBeUndefined();
   });
 
   it('are complained of in the words of Go', () => {
     const failed = (more: object): Error => Object.assign(new Error('oh'), more);
-    expect(ioText(failed({ code: 'ENOENT', path: '/a' }))).toBe('open /a: no such file or directory');
-    expect(ioText(failed({ code: 'EACCES', path: '/a', dest: '/b', syscall: 'rename' }))).toBe('rename /a /b: permission denied');
-    expect([ioText(failed({ code: 'ENOENT' })), ioText(failed({ code: 'EODD', path: '/a' }))]).toEqual(['oh', 'oh']);
+    expect(formatIoError(failed({ code: 'ENOENT', path: '/a' }))).toBe('open /a: no such file or directory');
+    expect(formatIoError(failed({ code: 'EACCES', path: '/a', dest: '/b', syscall: 'rename' }))).toBe('rename /a /b: permission denied');
+    expect([formatIoError(failed({ code: 'ENOENT' })), formatIoError(failed({ code: 'EODD', path: '/a' }))]).toEqual(['oh', 'oh']);
   });
 });

@@ -5,11 +5,11 @@ import { build } from 'esbuild';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
-import { rawArguments } from '../../../../src/commands/process/raw-arguments.ts';
+import { readRawArguments } from '../../../../src/commands/process/raw-arguments.ts';
 
 it('arguments that Node decodes well are left alone', () => {
   const argv = ['put', 'käse', 'v'];
-  expect(rawArguments(argv)).toBe(argv);
+  expect(readRawArguments(argv)).toBe(argv);
 });
 
 it.skipIf(process.platform !== 'linux')('bytes that are no UTF-8 come through', async () => {
@@ -18,9 +18,9 @@ it.skipIf(process.platform !== 'linux')('bytes that are no UTF-8 come through', 
     const outfile = join(dir, 'print.mjs');
     await build({
       stdin: {
-        contents: `import { rawArguments } from './raw-arguments.ts';
-import { toBytes } from '../text/quote.ts';
-console.log(rawArguments(process.argv.slice(2)).map((a) => Buffer.from(toBytes(a)).toString('hex')).join(' '));`,
+        contents: `import { readRawArguments } from './raw-arguments.ts';
+import { argumentToBytes } from '../text/quote.ts';
+console.log(readRawArguments(process.argv.slice(2)).map((a) => Buffer.from(argumentToBytes(a)).toString('hex')).join(' '));`,
         resolveDir: join(import.meta.dirname, '../../../../src/commands/process'),
       },
       outfile,

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { createServer, type Server } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { discoverEndpoints } from '../../../../src/commands/cli/srv-endpoints.ts';
+import { discoverSrvEndpoints } from '../../../../src/commands/cli/srv-endpoints.ts';
 import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
-import { discover } from '../../../../src/commands/proxy/discover.ts';
+import { discoverProxyEndpoints } from '../../../../src/commands/proxy/discover.ts';
 import * as srv from '../../../../src/host/srv.ts';
 import { Authority } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
@@ -47,20 +47,20 @@ afterAll(() => {
 it('a proxy takes those that show a certificate for the domain, or all when told to', async () => {
   const asked = vi.spyOn(srv, 'discoverClients').mockResolvedValue(found);
   const flags = { domain: 'cluster.test', serviceName: 'of', insecure: false, caFile: ca };
-  expect(await discover(flags, silentLog)).toEqual([found[0]]);
+  expect(await discoverProxyEndpoints(flags, silentLog)).toEqual([found[0]]);
   // The system's authorities do not know of it.
-  expect(await discover({ ...flags, caFile: '' }, silentLog)).toEqual([]);
-  expect(await discover({ ...flags, insecure: true }, silentLog)).toEqual(found);
+  expect(await discoverProxyEndpoints({ ...flags, caFile: '' }, silentLog)).toEqual([]);
+  expect(await discoverProxyEndpoints({ ...flags, insecure: true }, silentLog)).toEqual(found);
   expect(asked.mock.calls).toEqual(Array(3).fill(['cluster.test', 'of']));
-  expect(await discover({ ...flags, domain: '' }, silentLog)).toEqual([]);
+  expect(await discoverProxyEndpoints({ ...flags, domain: '' }, silentLog)).toEqual([]);
   expect(asked).toHaveBeenCalledTimes(3);
 });
 
 it('a command takes those with TLS, or all when told to', async () => {
   const asked = vi.spyOn(srv, 'discoverClients').mockResolvedValue(found);
-  expect(await discoverEndpoints('cluster.test', 'of', false)).toEqual([urls[0], urls[1], urls[3]]);
-  expect(await discoverEndpoints('cluster.test', 'of', true)).toEqual(urls);
+  expect(await discoverSrvEndpoints('cluster.test', 'of', false)).toEqual([urls[0], urls[1], urls[3]]);
+  expect(await discoverSrvEndpoints('cluster.test', 'of', true)).toEqual(urls);
   expect(asked.mock.calls).toEqual(Array(2).fill(['cluster.test', 'of']));
   asked.mockRejectedValue(new Error('no such host'));
-  await expect(discoverEndpoints('cluster.test', '', true)).rejects.toThrow(new CommandError(ExitCode.Error, 'no such host'));
+  await expect(discoverSrvEndpoints('cluster.test', '', true)).rejects.toThrow(new CommandError(ExitCode.Error, 'no such host'));
 });

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
-import type { Invocation } from '../../../../src/commands/cli/invocation.ts';
-import { gateway, grpcProxy } from '../../../../src/commands/proxy/commands.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import type { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { gatewayCommand, grpcProxyCommand } from '../../../../src/commands/proxy/commands.ts';
 import { startGateway } from '../../../../src/commands/proxy/gateway-start.ts';
 import { startGrpcProxy } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
 import * as hostLog from '../../../../src/host/log.ts';
@@ -29,7 +29,7 @@ let said: Written;
 beforeEach(() => {
   stops = [];
   vi.spyOn(hostLog, 'createLog').mockReturnValue({ ...silentLog, level: 'info', flush: () => undefined, close: () => undefined });
-  vi.spyOn(hostProcess, 'onUncaught').mockReturnValue(undefined);
+  vi.spyOn(hostProcess, 'exitOnUncaughtError').mockReturnValue(undefined);
   vi.spyOn(hostProcess, 'onStopSignal').mockImplementation((_log, stop) => void stops.push(stop));
   said = written();
 });
@@ -39,10 +39,10 @@ afterEach(async () => {
   for (const stop of stops) await stop();
 });
 
-const invocation = ({ commands }: typeof gateway, words: readonly string[]): Invocation => {
-  const flags = new Flags(commands?.[0]?.flags ?? []);
+const invocation = ({ commands }: typeof gatewayCommand, words: readonly string[]): CommandInvocation => {
+  const flags = new ParsedFlags(commands?.[0]?.flags ?? []);
   flags.parse(words);
-  return { flags } as Invocation;
+  return { flags } as CommandInvocation;
 };
 const own = (): string => new URL(desk.member.endpoints[0] ?? '').host;
 /** Puts and reads a key there. */
@@ -57,7 +57,7 @@ async function serves(endpoint: string): Promise<void> {
 }
 
 describe('the gateway', () => {
-  const start = (...words: string[]): Promise<number> => startGateway(invocation(gateway, words));
+  const start = (...words: string[]): Promise<number> => startGateway(invocation(gatewayCommand, words));
 
   it('leads to a member until it is stopped', async () => {
     const [port] = await freePorts(1);
@@ -87,7 +87,7 @@ describe('the gateway', () => {
 });
 
 describe('the gRPC proxy', () => {
-  const start = (...words: string[]): Promise<number> => startGrpcProxy(invocation(grpcProxy, words));
+  const start = (...words: string[]): Promise<number> => startGrpcProxy(invocation(grpcProxyCommand, words));
 
   it('serves clients below its prefix, and tells of itself and of a member', async () => {
     const [port, metricsPort] = await freePorts(2);

@@ -3,14 +3,14 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { becomeVoter, joinCluster, type JoinOptions, lookAtCluster } from '../../../../src/commands/server/join.ts';
-import type { Presence } from '../../../../src/commands/server/missing-link.ts';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
-import type { PeerLink } from '../../../../src/server/consensus/peer-transport.ts';
+import { requestPromotionToVoter, joinCluster, type JoinOptions, fetchCurrentMembership } from '../../../../src/commands/server/join.ts';
+import type { MemberParticipation } from '../../../../src/commands/server/missing-link.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import type { PeerReachability } from '../../../../src/server/consensus/peer-transport.ts';
 import type { RunningServer } from '../../../../src/server/server.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
@@ -40,7 +40,7 @@ async function peers(
 
 interface Known {
   /** Beside the member that answers. */
-  readonly others?: (own: string) => readonly Init<Member>[];
+  readonly others?: (own: string) => readonly MessageInit<Member>[];
   readonly cluster?: string;
   readonly id?: string;
   readonly advertise?: string;
@@ -55,7 +55,7 @@ async function join({ others = () => [], cluster, id, advertise, name = 'late' }
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
   const own = advertise ?? `http://127.0.0.1:${peerPort}`;
   const more = others(own);
-  const shown = (m: Init<Member>, i: number): object => ({
+  const shown = (m: MessageInit<Member>, i: number): object => ({
     id: i + 1,
     name: m.name ?? '',
     peerURLs: m.peerURLs,
@@ -73,7 +73,7 @@ async function join({ others = () => [], cluster, id, advertise, name = 'late' }
   open.push(fake);
   const argv = [`--name=${name}`, `--join=${fake.endpoints[0]}`, `--listen-client-urls=http://127.0.0.1:${clientPort}`];
   argv.push(`--listen-peer-urls=http://127.0.0.1:${peerPort}`, `--initial-advertise-peer-urls=${own}`);
-  const { config } = buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
   const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
   const result = joinCluster(options);
   result.catch(() => undefined);
@@ -97,9 +97,9 @@ describe('a cluster is left alone', () => {
 
 it('a member that has its data goes on without an answer', async () => {
   const argv = ['--name=late', `--join=${nobody}`, '--listen-peer-urls=http://127.0.0.1:0'];
-  const { config } = buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
   const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
-  expect(await lookAtCluster(options)).toBe(options.config);
+  expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
 
 it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer for a member that has its data', async () => {
@@ -111,10 +111,10 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
     '--listen-peer-urls=http://127.0.0.1:0',
     '--listen-client-urls=http://127.0.0.1:0',
   ];
-  const { config } = buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
   const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
   await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);
-  expect(await lookAtCluster(options)).toBe(options.config);
+  expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
 
 describe('the vote of a learner', () => {
@@ -127,8 +127,8 @@ describe('the vote of a learner', () => {
   /** A member that does not run. */
   const absent = 9n;
   const both = { reaches: true, isReached: true };
-  const links = new Map<bigint, PeerLink>();
-  let present: readonly Presence[] | undefined;
+  const links = new Map<bigint, PeerReachability>();
+  let present: readonly MemberParticipation[] | undefined;
   let advertised = ['http://late:2380'];
   afterEach(() => {
     links.clear();
@@ -157,7 +157,7 @@ describe('the vote of a learner', () => {
         setImmediate(() => done(answer === undefined ? undefined : new RpcError(answer)));
       },
     };
-    becomeVoter({ member } as unknown as RunningServer, log, { waitMs: 1200, present: () => Promise.resolve(present), advertised });
+    requestPromotionToVoter({ member } as unknown as RunningServer, log, { waitMs: 1200, present: () => Promise.resolve(present), advertised });
     return { told, times: () => times };
   }
 

@@ -6,10 +6,10 @@ import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { joinCluster, type JoinOptions, lookAtCluster } from '../../../../src/commands/server/join.ts';
-import { joinClient } from '../../../../src/commands/server/join-client.ts';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { joinCluster, type JoinOptions, fetchCurrentMembership } from '../../../../src/commands/server/join.ts';
+import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../scripted-member.ts';
@@ -27,7 +27,7 @@ let config: JoinOptions['config'];
 
 const configOf = (...more: string[]): JoinOptions['config'] => {
   const argv = ['--name=late', `--join=${member.url}`, ...more];
-  return buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined })).config as JoinOptions['config'];
+  return buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined })).config as JoinOptions['config'];
 };
 beforeEach(async () => {
   member = await ScriptedMember.start();
@@ -146,7 +146,7 @@ it('the port for other members is no port to join at', async () => {
 
 it('a member that has its data only asks who the others are', async () => {
   members = [...members, { ID: 0xabn, name: '', peerURLs: ['http://b:2', 'http://b:1'], clientURLs: [], isLearner: false }];
-  const { initialCluster, join: asked } = await lookAtCluster({ config, log: silentLog, env: {} });
+  const { initialCluster, join: asked } = await fetchCurrentMembership({ config, log: silentLog, env: {} });
   expect([...initialCluster]).toEqual([
     ['late', [own]],
     ['m1', [peerUrl]],
@@ -157,13 +157,13 @@ it('a member that has its data only asks who the others are', async () => {
   member.on(Cluster.memberList, () => {
     throw new RpcError(errors.userEmpty);
   });
-  expect((await lookAtCluster({ config, log: silentLog, env: {} })).join?.found).toEqual({ memberId: 0n, clusterId: 0n });
+  expect((await fetchCurrentMembership({ config, log: silentLog, env: {} })).join?.found).toEqual({ memberId: 0n, clusterId: 0n });
   expect(added).toEqual([]);
 });
 
 describe('how it asks', () => {
   const asked = (env: NodeJS.ProcessEnv, ...words: string[]): Promise<unknown> =>
-    joinClient(configOf(...words), env).then(
+    joinClientOptions(configOf(...words), env).then(
       ({ username, password, tls }) => [username, password, tls],
       (error: Error) => error.message,
     );

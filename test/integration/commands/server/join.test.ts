@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { joinCluster, type JoinOptions } from '../../../../src/commands/server/join.ts';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 
@@ -25,7 +25,7 @@ it('leaves a cluster alone that is too old for it', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const argv = ['--name=late', '--join', cluster.endpoints.join(',')];
     argv.push(`--listen-client-urls=http://127.0.0.1:${clientPort}`, `--listen-peer-urls=http://127.0.0.1:${peerPort}`);
-    const { config } = buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+    const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
     await expect(joinCluster({ config: config as JoinOptions['config'], log: silentLog, env: {} })).rejects.toThrow(
       /^the cluster is at version 3\.4, .* upgrade it to 3\.6 first, one minor version at a time$/,
     );

@@ -2,9 +2,9 @@
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { discoverCluster, DiscoveryError } from '../../../../src/commands/server/discovery.ts';
-import { discoveryClient } from '../../../../src/commands/server/discovery-client.ts';
-import type { ServerConfig, TokenDiscovery } from '../../../../src/server/config/config.ts';
-import { idText, memberId } from '../../../../src/server/membership/ids.ts';
+import { discoveryClientOptions } from '../../../../src/commands/server/discovery-client.ts';
+import type { ServerConfig, TokenDiscoveryConfig } from '../../../../src/server/config/config.ts';
+import { formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { Desk } from '../../../support/command-line.ts';
 
 let desk: Desk;
@@ -17,7 +17,7 @@ beforeEach(async () => {
 
 const registry = '/_etcd/registry/tok';
 const own = ['http://127.0.0.1:4', 'http://127.0.0.1:3'];
-const ownKey = `${registry}/members/${idText(memberId({ peerUrls: own, clusterToken: '/tok/' }))}`;
+const ownKey = `${registry}/members/${formatIdAsHex(computeMemberId({ peerUrls: own, clusterToken: '/tok/' }))}`;
 
 function config(more: Partial<ServerConfig> = {}): ServerConfig {
   const discovery = {
@@ -31,11 +31,11 @@ function config(more: Partial<ServerConfig> = {}): ServerConfig {
     insecureTransport: true,
     insecureSkipVerify: false,
     ...{ certFile: '', keyFile: '', caFile: '', user: '', password: '' },
-  } as unknown as TokenDiscovery;
+  } as unknown as TokenDiscoveryConfig;
   return { name: 'me', initialAdvertisePeerUrls: own, initialClusterState: 'new', discovery, ...more } as unknown as ServerConfig;
 }
 const found = async (more?: Partial<ServerConfig>): Promise<unknown> => {
-  const { initialCluster, initialClusterToken } = await discoverCluster(config(more), silentLog, discoveryClient);
+  const { initialCluster, initialClusterToken } = await discoverCluster(config(more), silentLog, discoveryClientOptions);
   expect(initialClusterToken).toBe('/tok/');
   return [...initialCluster];
 };
@@ -83,5 +83,5 @@ it('a member that joins a cluster which is there asks nobody', async () => {
   expect(await found({ initialClusterState: 'existing' })).toEqual([['me', own]]);
   expect(await desk.pairs('')).toEqual({});
   const plain = config({ discovery: undefined });
-  expect(await discoverCluster(plain, silentLog, discoveryClient)).toBe(plain);
+  expect(await discoverCluster(plain, silentLog, discoveryClientOptions)).toBe(plain);
 });

@@ -18,7 +18,7 @@ import * as hostLog from '../../../../src/host/log.ts';
 import * as hostProcess from '../../../../src/host/process.ts';
 import * as runtimeFigures from '../../../../src/host/runtime-figures.ts';
 import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
-import { DataRefused } from '../../../../src/server/bootstrap/data-dir.ts';
+import { UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import * as server from '../../../../src/server/server.ts';
 import * as headerTrace from '../../../../src/wire/header-trace.ts';
 import { replace } from '../../../support/command-line.ts';
@@ -53,14 +53,14 @@ beforeEach(() => {
   listeners = process.listeners('SIGUSR2');
   log = { ...silentLog, level: 'info', flush: () => undefined, close: () => undefined, fatal: (...line) => void fatal.push(line) };
   vi.spyOn(hostLog, 'createLog').mockImplementation(({ level }) => Object.assign(log, { level }));
-  vi.spyOn(hostLog, 'openSink').mockReturnValue({ write: () => undefined, flush: () => undefined, close: () => undefined });
-  vi.spyOn(hostProcess, 'onUncaught').mockReturnValue(undefined);
-  vi.spyOn(hostProcess, 'keepDebuggerShut').mockReturnValue(undefined);
+  vi.spyOn(hostLog, 'openLogSink').mockReturnValue({ write: () => undefined, flush: () => undefined, close: () => undefined });
+  vi.spyOn(hostProcess, 'exitOnUncaughtError').mockReturnValue(undefined);
+  vi.spyOn(hostProcess, 'disableDebuggerSignal').mockReturnValue(undefined);
   vi.spyOn(hostProcess, 'onStopSignal').mockImplementation((_log, by) => void (stop = by));
-  vi.spyOn(heap, 'keepHeapSmall').mockReturnValue(undefined);
-  vi.spyOn(heap, 'collectWhenIdle').mockReturnValue(undefined as never);
-  vi.spyOn(compiler, 'optimiseLater').mockReturnValue(undefined);
-  vi.spyOn(runtimeFigures, 'startRuntimeFigures').mockReturnValue(undefined as never);
+  vi.spyOn(heap, 'limitHeapGrowth').mockReturnValue(undefined);
+  vi.spyOn(heap, 'collectGarbageWhenIdle').mockReturnValue(undefined as never);
+  vi.spyOn(compiler, 'deferV8Optimisation').mockReturnValue(undefined);
+  vi.spyOn(runtimeFigures, 'startRuntimeMetrics').mockReturnValue(undefined as never);
   vi.spyOn(server, 'startServer').mockImplementation((options) => start((given = options)));
   vi.spyOn(process, 'exit').mockImplementation((code): never => {
     exits.push(code);
@@ -90,7 +90,7 @@ async function ran(words: readonly string[] = [], env: NodeJS.ProcessEnv = {}): 
 }
 
 it('the member gets the parts of the process', async () => {
-  const notify = vi.spyOn(daemon, 'notifyInit').mockReturnValue(undefined);
+  const notify = vi.spyOn(daemon, 'notifySystemdReady').mockReturnValue(undefined);
   const env = { NOTIFY_SOCKET: '/none' };
   await ran(['--name=me'], env);
   expect(given).toMatchObject({
@@ -112,11 +112,11 @@ it('the member gets the parts of the process', async () => {
   expect(memstats?.HeapIdle).toBe((memstats?.HeapSys ?? 0) - (memstats?.HeapInuse ?? 0));
   expect(memstats?.HeapIdle).toBeGreaterThan(0);
   expect(notify).toHaveBeenCalledExactlyOnceWith(log, env);
-  expect(heap.keepHeapSmall).toHaveBeenCalledOnce();
-  expect(heap.collectWhenIdle).toHaveBeenCalledOnce();
-  expect(compiler.optimiseLater).toHaveBeenCalledOnce();
-  expect(hostProcess.keepDebuggerShut).toHaveBeenCalledOnce();
-  expect(hostProcess.onUncaught).toHaveBeenCalledOnce();
+  expect(heap.limitHeapGrowth).toHaveBeenCalledOnce();
+  expect(heap.collectGarbageWhenIdle).toHaveBeenCalledOnce();
+  expect(compiler.deferV8Optimisation).toHaveBeenCalledOnce();
+  expect(hostProcess.disableDebuggerSignal).toHaveBeenCalledOnce();
+  expect(hostProcess.exitOnUncaughtError).toHaveBeenCalledOnce();
   expect(exits).toEqual([]);
 });
 
@@ -179,7 +179,7 @@ describe('a member that does not start', () => {
     ['tsetcd', taken, 1, ['discovery failed', { error: listen, reason }], `\n${reason}\n`],
     ['etcd', taken, 1, ['discovery failed', { error: listen }], ''],
     ['tsetcd', new BootstrapError('x'), 1, ['discovery failed', {}], ''],
-    ['tsetcd', new DataRefused('x'), 20, ['refused the data directory', {}], ''],
+    ['tsetcd', new UnusableDataError('x'), 20, ['refused the data directory', {}], ''],
     [
       'tsetcd',
       new DiskError({ code: 'EROFS', op: 'mkdir', path: '/a' }),
@@ -228,7 +228,7 @@ describe('a member that runs', () => {
     expect(() => given.onFatal(new DiskError({ code: 'EIO', op: 'sync', path: '/a' }))).toThrow(Exit);
     expect([exits, stopped]).toEqual([[21], 0]);
     vi.mocked(process.exit).mockImplementation((code) => exits.push(code) as never);
-    given.onFatal(new server.MemberRemoved('x'));
+    given.onFatal(new server.MemberRemovedError('x'));
     await vi.waitFor(() => expect(exits).toEqual([21, 0]));
     expect(stopped).toBe(1);
   });
@@ -272,8 +272,8 @@ describe('the others of its cluster', () => {
         return { ...config, name };
       };
     vi.spyOn(joining, 'joinCluster').mockImplementation(by('joined'));
-    vi.spyOn(joining, 'lookAtCluster').mockImplementation(by('looked'));
-    vi.spyOn(joining, 'becomeVoter').mockImplementation(() => void asked.push('votes'));
+    vi.spyOn(joining, 'fetchCurrentMembership').mockImplementation(by('looked'));
+    vi.spyOn(joining, 'requestPromotionToVoter').mockImplementation(() => void asked.push('votes'));
     vi.spyOn(discovery, 'discoverCluster').mockImplementation(async (config) => ({ ...config, name: 'discovered' }));
   });
   const wal = (n: number): void => {

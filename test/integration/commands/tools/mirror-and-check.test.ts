@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { verdictsOf } from '../../../../src/commands/tools/check.ts';
-import { runLoad } from '../../../../src/commands/tools/load.ts';
+import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
+import { runWriteLoad } from '../../../../src/commands/tools/load.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
 
@@ -114,11 +114,11 @@ describe('make-mirror', () => {
 
 describe('a load', () => {
   const load = { prefix: 'load/', clients: 5, rate: Infinity, total: 40, durationMs: 60_000, valueBytes: 10 };
-  const options = (): Parameters<typeof runLoad>[0] => ({ endpoints: from.member.endpoints, connect: connectHttp2 });
+  const options = (): Parameters<typeof runWriteLoad>[0] => ({ endpoints: from.member.endpoints, connect: connectHttp2 });
 
   it('writes each key once, and says how long it took', async () => {
     const told: number[] = [];
-    const result = await runLoad(options(), { ...load, onProgress: (done) => told.push(done) });
+    const result = await runWriteLoad(options(), { ...load, onProgress: (done) => told.push(done) });
     expect(result).toMatchObject({ done: 40, errors: new Map() });
     expect(told).toEqual(Array.from({ length: 40 }, (_, i) => i + 1));
     const pairs = Object.entries(await from.pairs('load/'));
@@ -130,15 +130,15 @@ describe('a load', () => {
   });
 
   it('keeps to its rate and its time', async () => {
-    const slow = await runLoad(options(), { ...load, rate: 200, total: 30 });
+    const slow = await runWriteLoad(options(), { ...load, rate: 200, total: 30 });
     expect(slow.done).toBe(30);
     expect(slow.seconds).toBeGreaterThan(0.12);
-    const none = await runLoad(options(), { ...load, durationMs: 0 });
+    const none = await runWriteLoad(options(), { ...load, durationMs: 0 });
     expect(none).toMatchObject({ done: 0, slowestSeconds: 0, stddevSeconds: 0 });
   });
 
   it('counts what was refused', async () => {
-    const result = await runLoad(options(), { ...load, total: 3, valueBytes: 3 * 1024 * 1024 });
+    const result = await runWriteLoad(options(), { ...load, total: 3, valueBytes: 3 * 1024 * 1024 });
     expect(result.done).toBe(3);
     expect([...result.errors.values()]).toEqual([3]);
   });
@@ -155,7 +155,7 @@ describe('a load', () => {
       ['FAIL: Throughput too low: 900 writes/s', 'Slowest request took too long: 0.510000s', 'Stddev too high: 0.110000s'],
     ],
   ])('%s', (_what, result, verdicts) => {
-    expect(verdictsOf({ ...result, errors: new Map() }, 1000)).toEqual(verdicts);
+    expect(formatPerfVerdicts({ ...result, errors: new Map() }, 1000)).toEqual(verdicts);
   });
 
   it('a check leaves a prefix alone that is in use, and knows its sizes', async () => {

@@ -73,7 +73,7 @@ describe('a check', () => {
 
   it('of the throughput writes at the rate of its size, says how that went, and tidies up', async () => {
     const loads: unknown[] = [];
-    vi.spyOn(load, 'runLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
+    vi.spyOn(load, 'runWriteLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
       loads.push(asked);
       await desk.put({ [`${asked.prefix}1`]: 'x' });
       return good;
@@ -97,7 +97,7 @@ describe('a check', () => {
   });
 
   it('fails by errors alone', async () => {
-    vi.spyOn(load, 'runLoad').mockResolvedValue({ ...good, errors: new Map([['no', 3]]) });
+    vi.spyOn(load, 'runWriteLoad').mockResolvedValue({ ...good, errors: new Map([['no', 3]]) });
     for (const name of ['perf', 'datascale']) {
       const { code, stdout } = await desk.run(['check', name, '--prefix=p/']);
       expect([code, stdout.slice(stdout.indexOf('FAIL'))]).toEqual([1, 'FAIL: too many errors\nFAIL: ERROR(no) -> 3\n']);
@@ -106,7 +106,7 @@ describe('a check', () => {
 
   it('of the memory says how much the members took', async () => {
     const loads: unknown[] = [];
-    vi.spyOn(load, 'runLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
+    vi.spyOn(load, 'runWriteLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
       loads.push(asked);
       return good;
     });

@@ -4,7 +4,7 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { connect as connectTls } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { serveConsole, type UiOptions } from '../../../../src/commands/ui/serve.ts';
+import { serveConsole, type ServeConsoleOptions } from '../../../../src/commands/ui/serve.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
 import { httpGet, scratch } from '../../../support/member.ts';
@@ -72,13 +72,13 @@ describe('the command', () => {
 });
 
 describe('the page', () => {
-  const options = (more: Partial<UiOptions> = {}): UiOptions => ({
+  const options = (more: Partial<ServeConsoleOptions> = {}): ServeConsoleOptions => ({
     client: { endpoints: desk.member.endpoints, connect: connectHttp2 },
     address: { host: '127.0.0.1', port: 0 },
     ...{ cert: '', key: '', readOnly: false, login: false, publicUrl: '', open: false, program: 'tsetcd', warn: () => undefined },
     ...more,
   });
-  const addressOf = async (more: Partial<UiOptions>): Promise<string> => {
+  const addressOf = async (more: Partial<ServeConsoleOptions>): Promise<string> => {
     const page = await serveConsole(options(more));
     if ('refused' in page) return page.refused;
     await page.close();

@@ -4,14 +4,14 @@ import { resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
-import { otherSettingsText } from '../../../../src/commands/text/start-lines.ts';
+import { otherSettingsHint } from '../../../../src/commands/text/start-lines.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
-import type { Survivor } from '../../../../src/commands/util/offline.ts';
+import type { SurvivingMember } from '../../../../src/commands/util/offline.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 
-type Members = Survivor['members'];
+type Members = SurvivingMember['members'];
 const member = (id: bigint, name: string, more: Partial<Members[number]> = {}): Members[number] => ({
   id,
   name,
@@ -24,7 +24,7 @@ const served = [`http://${nobody}`, `https://${nobody}`];
 const three: Members = [member(1n, 'm1', { clientUrls: served }), member(2n, 'm2'), member(3n, 'm3')];
 
 /** What lies in `/mN`: a log with entries of these terms. */
-const log = (id: bigint, terms: readonly number[], more: Partial<Survivor> = {}): Survivor => ({
+const log = (id: bigint, terms: readonly number[], more: Partial<SurvivingMember> = {}): SurvivingMember => ({
   dataDir: `/m${id}`,
   memberId: id,
   clusterId: 0xcn,
@@ -39,16 +39,16 @@ const log = (id: bigint, terms: readonly number[], more: Partial<Survivor> = {})
   ...more,
 });
 
-let logs: readonly Survivor[];
+let logs: readonly SurvivingMember[];
 let made: unknown[];
 beforeEach(() => {
   made = [];
-  vi.spyOn(offline, 'readSurvivor').mockImplementation((_tool, dir, walDir) => {
+  vi.spyOn(offline, 'readSurvivingMember').mockImplementation((_tool, dir, walDir) => {
     const found = logs.find((l) => l.dataDir === dir);
-    return found === undefined ? Promise.reject(new offline.OfflineError(`no ${dir}${walDir}`)) : Promise.resolve(found);
+    return found === undefined ? Promise.reject(new offline.OfflineToolError(`no ${dir}${walDir}`)) : Promise.resolve(found);
   });
-  vi.spyOn(offline, 'copyRoom').mockResolvedValue({ bytes: 102e6, freeBytes: 159e6 });
-  vi.spyOn(offline, 'makeSole').mockImplementation((_tool, options) => {
+  vi.spyOn(offline, 'measureRescueCopySpace').mockResolvedValue({ bytes: 102e6, freeBytes: 159e6 });
+  vi.spyOn(offline, 'forceSingleMemberCluster').mockImplementation((_tool, options) => {
     made.push(options);
     return Promise.resolve(options.copy);
   });
@@ -153,7 +153,7 @@ When it serves, bring up each of the others with an empty data directory; never 
 
   tsetcd server --name NAME --data-dir DIR --join ${served.join()} --listen-peer-urls http://ADDRESS:2380 --listen-client-urls http://ADDRESS:2379
 
-${otherSettingsText}
+${otherSettingsHint}
 `);
     // A cluster with users takes no member without a login.
     expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(/ --join-user root --join-password-file password\.txt$/m);
@@ -182,7 +182,7 @@ ${otherSettingsText}
 
   it('nothing happens when a member has run while the question was open', async () => {
     let reads = 0;
-    vi.mocked(offline.readSurvivor).mockImplementation(() => Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])));
+    vi.mocked(offline.readSurvivingMember).mockImplementation(() => Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])));
     const late = await rescue(['/m1'], { terminal: true, stdin: 'y\n' });
     expect([late.code, made]).toEqual([1, []]);
     expect(late.stderr).toContain('Error: nothing was done: m1 (/m1) has run while you were asked. Stop it, and give the command again\n');

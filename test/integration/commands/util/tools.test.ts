@@ -1,6 +1,6 @@
 // What the offline tools are told by their flags, and how their findings are printed. What they do has its own tests.
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { BoltError } from '../../../../src/store/bbolt/bolt-reader.ts';
+import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 
@@ -26,7 +26,7 @@ const cells = (table: string): string[][] =>
 describe('findings', () => {
   it('of a snapshot, in every format', async () => {
     const status = vi
-      .spyOn(offline, 'snapshotStatus')
+      .spyOn(offline, 'readSnapshotStatus')
       .mockResolvedValue({ hash: 0xabc, revision: 9, totalKey: 4, totalSize: 20_480, version: '3.7.0' } as never);
     expect(await said('snapshot', 'status', 'x.db')).toBe('abc, 9, 4, 20 kB, 3.7.0\n');
     expect(await said('snapshot', 'status', 'x.db', '-w=json')).toBe(
@@ -53,7 +53,7 @@ describe('findings', () => {
   });
 
   it('of a hash', async () => {
-    const hash = vi.spyOn(offline, 'hashKv').mockResolvedValue({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);
+    const hash = vi.spyOn(offline, 'computeOfflineHashKv').mockResolvedValue({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);
     expect(await said('hashkv', 'x.db', '--rev=8')).toBe('7, 8, 5\n');
     expect(hash.mock.calls[0]?.slice(1)).toEqual(['x.db', 8]);
     expect(await said('hashkv', 'x.db', '-w=json')).toBe('{"hash":7,"hashRevision":8,"compactRevision":5}\n');
@@ -82,7 +82,7 @@ describe('flags', () => {
 
   it('of those that change a data directory', async () => {
     const defrag = vi.spyOn(offline, 'defragDataDir').mockResolvedValue(undefined as never);
-    const migrate = vi.spyOn(offline, 'migrateStorage').mockResolvedValue({} as never);
+    const migrate = vi.spyOn(offline, 'migrateStorageVersion').mockResolvedValue({} as never);
     expect(await said('defrag', '--data-dir=d', '--timeout=3s')).toBe('');
     const [[tool, dir] = []] = defrag.mock.calls;
     expect([tool?.lockTimeoutMs, tool?.salvage, dir]).toEqual([3000, undefined, 'd']);
@@ -120,8 +120,8 @@ describe('flags', () => {
 });
 
 it('what is damaged is left out when that is wanted, and told', async () => {
-  vi.spyOn(offline, 'hashKv').mockImplementation((tool) => {
-    for (const page of [1, 2, 1]) tool.salvage?.leftOut(new BoltError({ path: 'x.db', page, what: 'oh' }));
+  vi.spyOn(offline, 'computeOfflineHashKv').mockImplementation((tool) => {
+    for (const page of [1, 2, 1]) tool.salvage?.leftOut(new BoltFormatError({ path: 'x.db', page, what: 'oh' }));
     return Promise.resolve({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);
   });
   expect(await util(['hashkv', 'x.db', '--skip-corrupt'])).toMatchObject({
@@ -130,7 +130,7 @@ it('what is damaged is left out when that is wanted, and told', async () => {
     stderr: 'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ndamaged places left out: 2; everything else is there\n',
   });
   expect((await util(['hashkv', 'x.db'])).stderr).toBe('');
-  vi.spyOn(offline, 'hashKv').mockRejectedValue(new offline.OfflineError('no such store', { exitCode: 5, hint: 'look elsewhere' }));
+  vi.spyOn(offline, 'computeOfflineHashKv').mockRejectedValue(new offline.OfflineToolError('no such store', { exitCode: 5, hint: 'look elsewhere' }));
   expect(await util(['hashkv', 'x.db'])).toMatchObject({ code: 5, stderr: 'Error: no such store\n' });
   expect((await util(['hashkv', 'x.db'], { terminal: true })).stderr).toBe('Error: no such store\nhint: look elsewhere\n');
 });

@@ -5,14 +5,14 @@ import type { Clock } from '../../../../src/base/clock.ts';
 import { DiskError, type DiskOp } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { RawNode } from '../../../../src/raft/raw-node.ts';
 import { type Entry, type Message, MessageType, type Snapshot } from '../../../../src/raft/types.ts';
-import { nullTransport } from '../../../../src/server/consensus/peer-transport.ts';
-import { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
 import { ReadyLoop } from '../../../../src/server/consensus/ready-loop.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
-import { openRecovered, type Recovered } from '../../../../src/server/snap/recover.ts';
+import { openWalAtNewestSnapshot, type RecoveredWal } from '../../../../src/server/snap/recover.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL, type WalOptions } from '../../../../src/server/wal/wal.ts';
 import { SimCrash, SimDisk, type DiskFaults } from '../../../simulation/sim-disk.ts';
@@ -54,7 +54,7 @@ class Leader {
   }
 
   message(type: number): Message {
-    const m = newMessage(type, 1n);
+    const m = newRaftMessage(type, 1n);
     m.from = 2n;
     m.term = this.term;
     return m;
@@ -128,10 +128,10 @@ class Follower {
     };
     const snapshotter = new Snapshotter({ disk, dir: snapDir, log: silentLog });
     snapshotter.removeOrphans();
-    let recovered: Recovered | undefined;
+    let recovered: RecoveredWal | undefined;
     if (!WAL.exists(disk, walDir)) this.#wal = WAL.create(options, new Uint8Array([8, 1]));
     else {
-      recovered = openRecovered(options, snapshotter);
+      recovered = openWalAtNewestSnapshot(options, snapshotter);
       this.#wal = recovered.wal;
     }
     this.#snapshotter = snapshotter;
@@ -167,7 +167,7 @@ class Follower {
     leader.next = leader.log.length + 1;
   }
 
-  #check({ entries, lastIndex, hardState }: Recovered, store: Store): void {
+  #check({ entries, lastIndex, hardState }: RecoveredWal, store: Store): void {
     const { leader } = this;
     expect(lastIndex, 'what was acknowledged is there').toBeGreaterThanOrEqual(leader.match);
     expect(lastIndex, 'the log reaches the store').toBeGreaterThanOrEqual(store.index);
@@ -218,9 +218,9 @@ class Follower {
         recorded: (index) => snapshotter.recorded(index),
       },
       backend: () => backend as unknown as Backend,
-      transport: { ...nullTransport, send: (messages) => messages.forEach((m) => leader.take(m)) },
+      transport: { ...nullPeerTransport, send: (messages) => messages.forEach((m) => leader.take(m)) },
       clock,
-      spans: new RaftSpans(),
+      spans: new RaftTraceSpans(),
       logger: silentLog,
       memberId: 1n,
       heartbeatMs: 100,
@@ -232,7 +232,7 @@ class Follower {
         feed() {},
         softState() {},
         readStates() {},
-        sliceBegins() {},
+        beginApplySlice() {},
         applyNormal: () => true,
         applyConfChange() {},
         entryApplied() {},

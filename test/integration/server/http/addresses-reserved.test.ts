@@ -1,6 +1,6 @@
 // Ports of this machine that are taken before anything is served on them.
 import { expect, it } from 'vitest';
-import { addressText, ReservedPort } from '../../../../src/server/http/addresses.ts';
+import { formatListenAddress, ReservedPort } from '../../../../src/server/http/addresses.ts';
 import { scratch } from '../../../support/member.ts';
 import { dial, settled } from '../../wire/peers.ts';
 import { until } from '../../../support/wait.mjs';
@@ -9,7 +9,7 @@ it('a port is nobody else’s from then on, and who comes early is served late',
   const port = await ReservedPort.reserve('http://127.0.0.1:0');
   expect([port.url, port.boundUrl, port.plainToo]).toEqual(['http://127.0.0.1:0', `http://127.0.0.1:${port.number}`, false]);
   expect(port.number).toBeGreaterThan(0);
-  expect(port.address).toBe(addressText(port.boundUrl));
+  expect(port.address).toBe(formatListenAddress(port.boundUrl));
   await expect(ReservedPort.reserve(port.boundUrl)).rejects.toMatchObject({ code: 'EADDRINUSE' });
   const early = dial(port.number);
   await settled();

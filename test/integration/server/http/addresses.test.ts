@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { addressOf } from '../../../../src/server/http/addresses.ts';
+import { parseListenAddress } from '../../../../src/server/http/addresses.ts';
 import { scratch } from '../../../support/member.ts';
 
 it.each([
@@ -14,7 +14,7 @@ it.each([
   ['http://10.0.0.1:0', { host: '10.0.0.1', port: 0 }],
   ['unix:///tmp/a.sock', { path: '/tmp/a.sock' }],
 ])('%s', (url, address) => {
-  expect(addressOf(url)).toEqual(address);
+  expect(parseListenAddress(url)).toEqual(address);
 });
 
 it.each([
@@ -25,6 +25,6 @@ it.each([
   const place = scratch();
   const file = join(place.dir, 'hosts');
   writeFileSync(file, `${lines}\n`);
-  expect(addressOf('http://localhost:2379', file)).toEqual({ host, port: 2379 });
+  expect(parseListenAddress('http://localhost:2379', file)).toEqual({ host, port: 2379 });
   place.remove();
 });

@@ -9,9 +9,9 @@ import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { rpc } from '../../../../src/client/index.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
-import { nullTransport } from '../../../../src/server/consensus/peer-transport.ts';
-import { DamagedRows } from '../../../../src/server/maintenance/damaged-rows.ts';
-import { CorruptError, type RowScan } from '../../../../src/store/backend.ts';
+import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { CorruptRowHandler } from '../../../../src/server/maintenance/damaged-rows.ts';
+import { StoreCorruptError, type RowScan } from '../../../../src/store/backend.ts';
 import { ModelBackend } from '../../../unit/server/mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { sleep } from '../../../support/wait.mjs';
@@ -195,7 +195,7 @@ it('asks nothing of a closed store for the alarm that is still to be raised', ()
   const clock = { mono: () => 0, defer: (fn: () => void) => later.push(fn), after: (_ms: number, fn: () => void) => later.push(fn) };
   const backend = new ModelBackend();
   let asked = 0;
-  const rows = new DamagedRows({
+  const rows = new CorruptRowHandler({
     clock: clock as unknown as Clock,
     log: silentLog,
     hasPeers: () => false,
@@ -205,8 +205,8 @@ it('asks nothing of a closed store for the alarm that is still to be raised', ()
       return backend;
     },
   });
-  rows.bind({ memberId: 1n, propose: (_request, _auth, completion) => completion.complete(errors.stopped, undefined) }, nullTransport);
-  rows.met(new CorruptError({ path: 'log', offset: 0, what: 'a bad row' }));
+  rows.bind({ memberId: 1n, propose: (_request, _auth, completion) => completion.complete(errors.stopped, undefined) }, nullPeerTransport);
+  rows.met(new StoreCorruptError({ path: 'log', offset: 0, what: 'a bad row' }));
   run();
   run();
   expect([asked > 0, later.length]).toEqual([true, 1]);
@@ -224,7 +224,7 @@ it('searches no longer than a new member waits, who then checks all rows', () =>
   // Each row takes a millisecond.
   const rows = { next: () => (clock.now++, read++ < 10_000 ? row : undefined), close: () => undefined };
   backend.scan = () => rows as unknown as RowScan;
-  const search = new DamagedRows({
+  const search = new CorruptRowHandler({
     clock,
     log: silentLog,
     hasPeers: () => false,

@@ -1,15 +1,15 @@
 // The rows that a compaction left, listed from a real index: from its file, or key by key where that cannot be done.
 import { describe, expect, it } from 'vitest';
-import { Reader } from '../../../../src/api/proto-io.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { ProtoReader } from '../../../../src/api/proto-io.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { finishedCompactKey } from '../../../../src/server/mvcc/compaction.ts';
-import { keptRows, KeptRowsChanged } from '../../../../src/server/mvcc/kept-rows.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
-import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import { listRowsKeptByCompaction, RetainedRowsChangedError } from '../../../../src/server/mvcc/kept-rows.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
+import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { heldMsMax } from '../../../../src/store/revlog/old-rows.ts';
+import { pinnedMsMax } from '../../../../src/store/revlog/old-rows.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { keyOf, open, settle } from '../../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -18,7 +18,7 @@ class World {
   readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
   readonly backend: LogBackend;
-  readonly #kv: Store;
+  readonly #kv: WatchableStore;
   /** For each key, its rows, the oldest first. */
   readonly #history = new Map<string, { main: number; sub: number; isPut: boolean }[]>();
   /** How often the index was walked key by key. */
@@ -29,7 +29,7 @@ class World {
   constructor(indexRunBytes?: number) {
     this.disk.mkdir('/data/snap', 0o700);
     this.backend = open(this.disk, this.clock, { verify: false, ...(indexRunBytes === undefined ? {} : { indexRunBytes }) });
-    this.#kv = new Store({ backend: this.backend, clock: this.clock, log: silentLog, hashedKeysMax: 0 });
+    this.#kv = new WatchableStore({ backend: this.backend, clock: this.clock, log: silentLog, hashedKeysMax: 0 });
     const cursor = this.backend.cursor.bind(this.backend);
     this.backend.cursor = (range, rev, options) => {
       const opened = cursor(range, rev, options);
@@ -56,7 +56,7 @@ class World {
     const txn = this.#kv.write();
     let sub = 0;
     for (const { key, isPut, lease = 0n } of changes) {
-      if (isPut) txn.put(key, utf8('v'), lease);
+      if (isPut) txn.put(key, utf8Bytes('v'), lease);
       else if (txn.deleteRange({ key, end: undefined }).deleted === 0) continue;
       const name = Buffer.from(key).toString('latin1');
       this.#history.set(name, [...(this.#history.get(name) ?? []), { main, sub: sub++, isPut }]);
@@ -86,11 +86,11 @@ class World {
 
   /** @param meanwhile  called after the first part of the list */
   async kept(last: number, meanwhile?: () => unknown): Promise<string[]> {
-    const lists = keptRows(this, last, this.clock);
+    const lists = listRowsKeptByCompaction(this, last, this.clock);
     const rows: string[] = [];
     for (let step = await this.#soon(lists.next()); step.done !== true; step = await this.#soon(lists.next())) {
       if (rows.length === 0) await meanwhile?.();
-      for (const reader = new Reader(step.value); reader.pos < step.value.length;) rows.push(`${reader.uint64()}.${reader.uint64()}`);
+      for (const reader = new ProtoReader(step.value); reader.pos < step.value.length;) rows.push(`${reader.uint64()}.${reader.uint64()}`);
     }
     return rows.sort();
   }
@@ -118,7 +118,7 @@ describe.each([
       for (let i = 0; i < 150; i++) {
         const keys = new Set(Array.from({ length: 1 + below(4) }, () => below(300)));
         w.write([...keys].map((k) => ({ key: keyOf(k, seed === 4), isPut: below(4) > 0, lease: BigInt(below(3)) })));
-        w.backend.put('lease', utf8(String(below(50))), utf8('x'));
+        w.backend.put('lease', utf8Bytes(String(below(50))), utf8Bytes('x'));
       }
       await w.compact(w.rev - below(100));
       for (const last of [w.rev, 1 + below(w.rev)]) expect(await w.kept(last)).toEqual(w.expected(last));
@@ -142,9 +142,9 @@ describe.each([
     await w.compact(w.rev);
     w.write([{ key: keyOf(7, false), isPut: kind === 'put' }]);
     w.write([{ key: keyOf(1000, false), isPut: true }]);
-    w.backend.put('meta', finishedCompactKey, revisionKey(w.rev, 0));
+    w.backend.put('meta', finishedCompactKey, encodeRevisionKey(w.rev, 0));
     Object.defineProperty(w, 'compactRev', { value: w.rev });
-    await expect(w.kept(w.rev)).rejects.toThrow(KeptRowsChanged);
+    await expect(w.kept(w.rev)).rejects.toThrow(RetainedRowsChangedError);
     expect([await w.kept(w.rev), w.walks]).toEqual([w.expected(w.rev), 1]);
   });
 });
@@ -164,7 +164,7 @@ it('a compaction before the index is written ends the attempt', async () => {
   w.fill(300);
   const kept = w.kept(w.rev);
   void w.beginCompaction(w.rev);
-  await expect(kept).rejects.toThrow(KeptRowsChanged);
+  await expect(kept).rejects.toThrow(RetainedRowsChangedError);
 });
 
 it('the index is walked when the disk has no room to write it', async () => {
@@ -199,12 +199,12 @@ describe('a list of many parts', () => {
 
   it('ends when its reader stalls, or the disk fails', async () => {
     const w = await large();
-    await expect(w.kept(w.rev, () => settle(w.clock, new Promise<void>((r) => w.clock.after(heldMsMax, r))))).rejects.toThrow(
-      KeptRowsChanged,
+    await expect(w.kept(w.rev, () => settle(w.clock, new Promise<void>((r) => w.clock.after(pinnedMsMax, r))))).rejects.toThrow(
+      RetainedRowsChangedError,
     );
     expect([(await w.kept(w.rev)).length, w.walks]).toEqual([keys - 100, 0]);
     const other = await large();
     const fail = (): void => void (other.disk.fault = (op) => (op === 'read' ? 'EIO' : undefined));
-    await expect(other.kept(other.rev, fail)).rejects.toThrow(KeptRowsChanged);
+    await expect(other.kept(other.rev, fail)).rejects.toThrow(RetainedRowsChangedError);
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { CompactedError, FutureRevisionError, type RangeQuery, type RangeResult } from '../../../../src/server/mvcc/types.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
-import { rowKeyText } from '../../../../src/server/mvcc/key-value.ts';
+import { readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
 import { bytes, decodeKv, Harness, query } from '../../../unit/server/mvcc/harness.ts';
 import { ListModel, rowText, type ModelKv } from '../../../unit/server/mvcc/list-model.ts';
 
@@ -14,7 +14,7 @@ export function backendRows(backend: Backend): string[] {
   const scan = backend.scan(0, Infinity);
   const rows: string[] = [];
   for (let row = scan.next(); row !== undefined; row = scan.next()) {
-    rows.push(rowText({ main: row.main, sub: row.sub, tombstone: row.tombstone, key: rowKeyText(row.value) }));
+    rows.push(rowText({ main: row.main, sub: row.sub, tombstone: row.tombstone, key: readRowKeyAsLatin1(row.value) }));
   }
   scan.close();
   return rows;

@@ -225,7 +225,7 @@ describe.each([1, 2, 3, 4])('seed %d', (seed) => {
       } else if (kind < 83) {
         for (const { stream, byId } of streams) {
           const askedAt = h.store.currentRev;
-          h.store.watchers.askProgress(stream, (rev) => {
+          h.store.watchers.requestStreamProgress(stream, (rev) => {
             for (const watch of byId.values()) if (!watch.cancelled && watch.compactRev === 0) expectSame(watch.seen, watch.expected(rev));
             expect(rev).toBeGreaterThanOrEqual(askedAt);
           });

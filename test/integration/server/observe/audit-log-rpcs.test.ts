@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance, type MethodDef, methods, Watch } from '../../../../src/api/gen/methods.ts';
 import { Backup } from '../../../../src/api/gen/tsetcdpb.ts';
 import { Code } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type Client, connect } from '../../../../src/client/index.ts';
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
@@ -31,36 +31,36 @@ let ports: readonly number[];
 const peerUrl = (n: string): string => `http://127.0.0.1:${ports[n === 'grpc' ? 0 : 1]}`;
 
 const deeds: readonly Deed[] = [
-  { method: KV.put, request: (n) => ({ key: utf8(n), value: utf8('secret') }), says: (n) => ({ keys: [{ key: n }], ...revision }) },
+  { method: KV.put, request: (n) => ({ key: utf8Bytes(n), value: utf8Bytes('secret') }), says: (n) => ({ keys: [{ key: n }], ...revision }) },
   {
     method: KV.txn,
-    request: (n) => ({ success: [{ requestPut: { key: utf8(`${n}t`), value: utf8('secret') } }] }),
+    request: (n) => ({ success: [{ requestPut: { key: utf8Bytes(`${n}t`), value: utf8Bytes('secret') } }] }),
     says: (n) => ({ keys: [{ key: `${n}t` }], succeeded: true, written: [{ key: `${n}t` }], ...revision }),
   },
-  { method: KV.deleteRange, request: (n) => ({ key: utf8(n) }), says: (n) => ({ keys: [{ key: n }], deleted: 1, ...revision }) },
+  { method: KV.deleteRange, request: (n) => ({ key: utf8Bytes(n) }), says: (n) => ({ keys: [{ key: n }], deleted: 1, ...revision }) },
   { method: KV.compact, request: (n) => ({ revision: n === 'grpc' ? 2 : 3 }), says: (n) => ({ revision: n === 'grpc' ? 2 : 3 }) },
   { method: Lease.leaseGrant, request: () => ({ TTL: 60 }), says: () => ({ ID: someLease, TTL: 60 }) },
   { method: Lease.leaseRevoke, request: () => ({ ID: 0xabcn }), says: () => ({ ID: 'abc' }), fails: true },
   {
     method: Lock.lock,
-    request: (n) => ({ name: utf8(n) }),
+    request: (n) => ({ name: utf8Bytes(n) }),
     says: (n) => ({ name: n, keys: [{ key: expect.stringMatching(`^${n}/[0-9a-f]+$`) as string }], lease: someLease, ...revision }),
   },
-  { method: Lock.unlock, request: (n) => ({ key: utf8(`${n}/1`) }), says: (n) => ({ keys: [{ key: `${n}/1` }], ...revision }) },
+  { method: Lock.unlock, request: (n) => ({ key: utf8Bytes(`${n}/1`) }), says: (n) => ({ keys: [{ key: `${n}/1` }], ...revision }) },
   {
     method: Election.campaign,
-    request: (n) => ({ name: utf8(`${n}e`), value: utf8('secret') }),
+    request: (n) => ({ name: utf8Bytes(`${n}e`), value: utf8Bytes('secret') }),
     says: (n) => ({ name: `${n}e`, keys: [{ key: expect.stringMatching(`^${n}e/[0-9a-f]+$`) as string }], lease: someLease, ...revision }),
   },
   {
     method: Election.proclaim,
-    request: (n) => ({ leader: { name: utf8(n), key: utf8(`${n}/9`), rev: 1, lease: 9n }, value: utf8('secret') }),
+    request: (n) => ({ leader: { name: utf8Bytes(n), key: utf8Bytes(`${n}/9`), rev: 1, lease: 9n }, value: utf8Bytes('secret') }),
     says: (n) => ({ name: n, keys: [{ key: `${n}/9` }], lease: '9' }),
     fails: true,
   },
   {
     method: Election.resign,
-    request: (n) => ({ leader: { name: utf8(n), key: utf8(`${n}/9`), rev: 1, lease: 9n } }),
+    request: (n) => ({ leader: { name: utf8Bytes(n), key: utf8Bytes(`${n}/9`), rev: 1, lease: 9n } }),
     says: (n) => ({ name: n, keys: [{ key: `${n}/9` }], lease: '9', ...revision }),
   },
   {
@@ -91,14 +91,14 @@ const deeds: readonly Deed[] = [
   { method: Auth.roleAdd, request: (n) => ({ name: n }), says: (n) => ({ name: n }) },
   {
     method: Auth.roleGrantPermission,
-    request: (n) => ({ name: n, perm: { permType: 2, key: utf8('a'), rangeEnd: utf8('b') } }),
+    request: (n) => ({ name: n, perm: { permType: 2, key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') } }),
     says: (n) => ({ name: n, permission: 'READWRITE', keys: [{ key: 'a', range_end: 'b' }] }),
   },
   { method: Auth.userGrantRole, request: (n) => ({ user: n, role: n }), says: (n) => ({ 'for-user': n, role: n }) },
   { method: Auth.userRevokeRole, request: (n) => ({ name: n, role: n }), says: (n) => ({ 'for-user': n, role: n }) },
   {
     method: Auth.roleRevokePermission,
-    request: (n) => ({ role: n, key: utf8('a'), rangeEnd: utf8('b') }),
+    request: (n) => ({ role: n, key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') }),
     says: (n) => ({ role: n, keys: [{ key: 'a', range_end: 'b' }] }),
   },
   { method: Auth.roleDelete, request: (n) => ({ role: n }), says: (n) => ({ role: n }) },
@@ -216,7 +216,7 @@ it('a caller that is refused has a name too, also where a stream is refused', as
   const nobody = connect({ endpoints: member.endpoints, username: 'nobody', password: 'secret' });
   await expect(snapshotOf(nobody)).rejects.toThrow('permission denied');
   // Refused for its shape, before anybody asks for rights.
-  await expect(nobody.call(KV.put, { key: utf8('') })).rejects.toThrow('key is not provided');
+  await expect(nobody.call(KV.put, { key: utf8Bytes('') })).rejects.toThrow('key is not provided');
   await nobody.close();
   for (const call of ['Maintenance/Snapshot', 'KV/Put'])
     await until(call, () => entries().some((e) => e['call'] === call && e['user'] === 'nobody' && e['outcome'] !== 'OK'));

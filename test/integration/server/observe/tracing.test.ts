@@ -6,14 +6,14 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { startTracing } from '../../../../src/server/observe/tracing.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { Listener } from '../../../../src/wire/listener.ts';
+import { ClientListener } from '../../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 
 it('a sampled call is told to the collector, with the names from the configuration', async () => {
   const got: unknown[] = [];
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   table.addUnary(TraceService.export, (call) => {
     for (const { resource, scopeSpans } of call.request.resourceSpans) {
       got.push(resource?.attributes.map((a) => a.value?.stringValue));
@@ -23,7 +23,7 @@ it('a sampled call is told to the collector, with the names from the configurati
   });
   const clock = new RealClock();
   const grpc = new GrpcServer({ table, limits: defaultWireLimits, clock });
-  const listener = new Listener({ grpc, http: (_request, response) => response.end(''), log: silentLog });
+  const listener = new ClientListener({ grpc, http: (_request, response) => response.end(''), log: silentLog });
   const server = createServer((socket) => listener.accept(socket));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;

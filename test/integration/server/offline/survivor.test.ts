@@ -6,13 +6,13 @@ import { silentLog } from '../../../../src/base/log.ts';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { ConfChangeType, type Entry, EntryType } from '../../../../src/raft/types.ts';
-import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { copyNameOf } from '../../../../src/server/offline/kept-copy.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { defaultRescueCopyPath } from '../../../../src/server/offline/kept-copy.ts';
 import { readRaftState } from '../../../../src/server/offline/move.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { byLog, entriesBeyond, makeSole, readSurvivor, type Survivor } from '../../../../src/server/offline/survivor.ts';
-import type { Tool } from '../../../../src/server/offline/tool.ts';
-import { markLostEntries, refuseLostEntries } from '../../../../src/server/wal/lost-entries.ts';
+import { compareByNewestLog, countDivergentEntries, forceSingleMemberCluster, readSurvivingMember, type SurvivingMember } from '../../../../src/server/offline/survivor.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import { markLostEntries, throwIfWalLostEntries } from '../../../../src/server/wal/lost-entries.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from '../../../unit/server/offline/harness.ts';
@@ -20,7 +20,7 @@ import { newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn, tr
 const url = (name: string): string => `http://10.0.0.${name.slice(1)}:2380`;
 const initialCluster = ['m1', 'm2', 'm3'].map((name) => `${name}=${url(name)}`).join(',');
 let disk: MemoryDisk;
-let tool: Tool;
+let tool: OfflineToolContext;
 
 /** The data directory of one of three members, whose log goes on behind the restore (index 3, term 1) with entries of these terms. */
 async function member(name: string, terms: readonly number[], commit = 3, walDir = ''): Promise<string> {
@@ -65,29 +65,29 @@ describe('a look at a directory', () => {
   it('says how far its log goes, and changes nothing', async () => {
     const dir = await member('m1', [1, 2, 2], 5);
     const before = contentOf(dir);
-    const seen = await readSurvivor(tool, `${dir}/`, '');
+    const seen = await readSurvivingMember(tool, `${dir}/`, '');
     expect(seen).toMatchObject({ dataDir: dir, lastIndex: 6, lastTerm: 2, commit: 5 });
     expect([2, 3, 4, 5, 6, 7].map((index) => seen.termAt(index))).toEqual([undefined, 1, 1, 2, 2, undefined]);
     expect(seen.members.map((m) => m.peerUrls)).toEqual(expect.arrayContaining(['m1', 'm2', 'm3'].map((n) => [url(n)])));
     expect(seen.members.find((m) => m.id === seen.memberId)?.peerUrls).toEqual([url('m1')]);
     expect(contentOf(dir)).toEqual(before);
     // Nobody is kept out afterwards.
-    await readSurvivor(tool, dir, '');
+    await readSurvivingMember(tool, dir, '');
   });
 
   it('of a log that ends with its snapshot, and of one that lies elsewhere', async () => {
-    expect(await readSurvivor(tool, await member('m1', []), '')).toMatchObject({ lastIndex: 3, lastTerm: 1, commit: 3 });
+    expect(await readSurvivingMember(tool, await member('m1', []), '')).toMatchObject({ lastIndex: 3, lastTerm: 1, commit: 3 });
     const elsewhere = await member('m2', [4], 3, '/wal');
-    expect(await readSurvivor(tool, elsewhere, '/wal')).toMatchObject({ lastIndex: 4, lastTerm: 4 });
-    await expect(readSurvivor(tool, elsewhere, '')).rejects.toThrow('no such file or directory');
-    await expect(readSurvivor(tool, '/none', '')).rejects.toThrow('no such file or directory');
+    expect(await readSurvivingMember(tool, elsewhere, '/wal')).toMatchObject({ lastIndex: 4, lastTerm: 4 });
+    await expect(readSurvivingMember(tool, elsewhere, '')).rejects.toThrow('no such file or directory');
+    await expect(readSurvivingMember(tool, '/none', '')).rejects.toThrow('no such file or directory');
   });
 
   it('refuses the log of another cluster', async () => {
     const dir = await member('m1', [], 3, '/wal');
     const other = { initialCluster, initialClusterToken: 'other', initialAdvertisePeerUrls: url('m1') };
     await restoreSnapshot(tool, { ...restoreDefaults, ...other, name: 'm1', dataDir: '/other', walDir: '/other-wal' });
-    await expect(readSurvivor(tool, dir, '/other-wal')).rejects.toThrow('the log in /other-wal does not belong to /m1');
+    await expect(readSurvivingMember(tool, dir, '/other-wal')).rejects.toThrow('the log in /other-wal does not belong to /m1');
   });
 
   it.each([
@@ -99,7 +99,7 @@ describe('a look at a directory', () => {
     const backend = openAt(disk, `${dir}/member/snap/db`);
     backend.setConsistentIndex(position.index, position.term);
     await backend.close();
-    const seen = readSurvivor(tool, dir, walDir);
+    const seen = readSurvivingMember(tool, dir, walDir);
     await expect(seen).rejects.toThrow(text);
     await expect(seen).rejects.toThrow('tsetcd util snapshot restore /m1/member/snap/db --skip-hash-check');
   });
@@ -107,13 +107,13 @@ describe('a look at a directory', () => {
   it('names the data directory when a path inside it was given', async () => {
     const dir = await member('m1', []);
     for (const inside of ['member', 'member/snap/db', 'member/wal/'])
-      await expect(readSurvivor(tool, `${dir}/${inside}`, '')).rejects.toMatchObject({ hint: 'give the data directory itself: /m1' });
-    await expect(readSurvivor(tool, '/none', '')).rejects.toMatchObject({ hint: expect.stringContaining('--data-dir') as string });
+      await expect(readSurvivingMember(tool, `${dir}/${inside}`, '')).rejects.toMatchObject({ hint: 'give the data directory itself: /m1' });
+    await expect(readSurvivingMember(tool, '/none', '')).rejects.toMatchObject({ hint: expect.stringContaining('--data-dir') as string });
   });
 });
 
 describe('of several logs', () => {
-  const log = (...terms: readonly number[]): Survivor => ({
+  const log = (...terms: readonly number[]): SurvivingMember => ({
     ...{ dataDir: '', memberId: 1n, clusterId: 1n, members: [], removed: new Set(), rescuedFrom: undefined, lost: undefined, commit: 0 },
     lastTerm: terms.at(-1) ?? 0,
     lastIndex: terms.length,
@@ -127,7 +127,7 @@ describe('of several logs', () => {
       [long, short, old],
       [short, old, long],
     ])
-      expect(order.sort(byLog)).toEqual([long, short, old]);
+      expect(order.sort(compareByNewestLog)).toEqual([long, short, old]);
   });
 
   it('one that was refused before it ever served comes last, also with the newest log', () => {
@@ -137,7 +137,7 @@ describe('of several logs', () => {
       { ...log(1, 4, 4), lost: 'no backup' },
       { ...log(1, 3, 3), members, lost: 'an old copy' },
     ];
-    expect([empty, restored, setBack].sort(byLog)).toEqual([setBack, restored, empty]);
+    expect([empty, restored, setBack].sort(compareByNewestLog)).toEqual([setBack, restored, empty]);
   });
 
   it.each([
@@ -148,7 +148,7 @@ describe('of several logs', () => {
     [[2], [1, 1], 2],
     [[1, 3], [1, 2], 1],
   ])('%j lacks of %j so many entries', (newest, other, count) => {
-    expect(entriesBeyond(log(...newest), log(...other))).toBe(count);
+    expect(countDivergentEntries(log(...newest), log(...other))).toBe(count);
   });
 });
 
@@ -158,9 +158,9 @@ describe('one that goes on alone', () => {
   it('keeps all of its log, committed, and is the only member from there on', async () => {
     await member('m1', [1, 2], 3);
     const before = contentOf('/m1');
-    const { memberId, members } = await readSurvivor(tool, '/m1', '');
-    await makeSole(tool, options);
-    const { wal } = readRaftState(tool, dataPaths({ dataDir: '/m1', walDir: '' }));
+    const { memberId, members } = await readSurvivingMember(tool, '/m1', '');
+    await forceSingleMemberCluster(tool, options);
+    const { wal } = readRaftState(tool, resolveDataDirPaths({ dataDir: '/m1', walDir: '' }));
     expect(wal.entries.map((e) => [e.Index, e.Term])).toEqual([
       [4, 1],
       [5, 2],
@@ -173,10 +173,10 @@ describe('one that goes on alone', () => {
     expect(new Set(changes.map((c) => c.nodeId))).toEqual(new Set(members.map((m) => m.id).filter((id) => id !== memberId)));
     expect(contentOf('/copy')).toEqual(before);
     // Its log cannot be compared any more with those that it left behind.
-    expect((await readSurvivor(tool, '/m1', '')).removed).toEqual(new Set(changes.map((c) => c.nodeId)));
-    expect((await readSurvivor(tool, '/copy', '')).removed).toEqual(new Set());
+    expect((await readSurvivingMember(tool, '/m1', '')).removed).toEqual(new Set(changes.map((c) => c.nodeId)));
+    expect((await readSurvivingMember(tool, '/copy', '')).removed).toEqual(new Set());
     // Nobody holds it any more.
-    await readSurvivor(tool, '/m1', '');
+    await readSurvivingMember(tool, '/m1', '');
   });
 
   it('goes on with a log that has lost entries, which no start would', async () => {
@@ -184,21 +184,21 @@ describe('one that goes on alone', () => {
     const dir = '/m1/member/wal';
     markLostEntries({ disk, dir, log: silentLog }, 'its disk was set back');
     store(disk, '/m1/member/others-ran', Buffer.from('x'));
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ lost: 'its disk was set back', lastIndex: 5 });
-    expect(() => refuseLostEntries(disk, dir)).toThrow('its disk was set back');
-    await makeSole(tool, options);
-    expect(() => refuseLostEntries(disk, dir)).not.toThrow();
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ lost: 'its disk was set back', lastIndex: 5 });
+    expect(() => throwIfWalLostEntries(disk, dir)).toThrow('its disk was set back');
+    await forceSingleMemberCluster(tool, options);
+    expect(() => throwIfWalLostEntries(disk, dir)).not.toThrow();
     expect(disk.stat('/m1/member/sole-by-choice')).toBeDefined();
     expect(disk.stat('/m1/member/others-ran')).toBeUndefined();
     // The copy is as the directory was.
-    expect(() => refuseLostEntries(disk, '/copy/member/wal')).toThrow('its disk was set back');
+    expect(() => throwIfWalLostEntries(disk, '/copy/member/wal')).toThrow('its disk was set back');
   });
 
   it('is alone already when its disk is too full for the notes about that, and says so', async () => {
     await member('m1', [1, 2], 3);
     disk.mkdir('/m1/member/sole-by-choice.tmp', 0o700);
-    await expect(makeSole(tool, options)).rejects.toThrow('give the command again');
-    expect((await readSurvivor(tool, '/m1', '')).removed.size).toBe(2);
+    await expect(forceSingleMemberCluster(tool, options)).rejects.toThrow('give the command again');
+    expect((await readSurvivingMember(tool, '/m1', '')).removed.size).toBe(2);
   });
 
   it('leaves a folder alone that lies where the copy is to be; a log elsewhere is copied too', async () => {
@@ -206,11 +206,11 @@ describe('one that goes on alone', () => {
     disk.mkdir('/copy', 0o700);
     store(disk, '/copy/mine', Buffer.from('x'));
     const log = Object.values(tree(disk, '/wal'));
-    expect(await makeSole(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
+    expect(await forceSingleMemberCluster(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
     expect(Object.keys(tree(disk, '/copy'))).toEqual(['/copy/mine']);
     expect(Object.values(tree(disk, '/copy.2.wal'))).toEqual(log);
-    expect(await readSurvivor(tool, '/m1', '/wal')).toMatchObject({ lastIndex: 6, commit: 6 });
-    expect(await makeSole(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
+    expect(await readSurvivingMember(tool, '/m1', '/wal')).toMatchObject({ lastIndex: 6, commit: 6 });
+    expect(await forceSingleMemberCluster(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
   });
 
   it('keeps the copy in the directory itself when a volume is mounted there', async () => {
@@ -221,75 +221,75 @@ describe('one that goes on alone', () => {
     await member('m1', [1, 2], 3);
     disk.mkdir('/m1/lost+found', 0o700);
     const before = contentOf('/m1');
-    const rescue = { ...options, copy: copyNameOf('/m1') };
-    expect(await makeSole(tool, rescue)).toBe('/m1/before-rescue');
+    const rescue = { ...options, copy: defaultRescueCopyPath('/m1') };
+    expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1/before-rescue');
     expect(contentOf('/m1/before-rescue')).toEqual(before);
-    expect(await makeSole(tool, rescue)).toBe('/m1/before-rescue');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1/before-rescue' });
+    expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1/before-rescue');
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1/before-rescue' });
     await serve('/m1');
-    expect(await makeSole(tool, rescue)).toBe('/m1/before-rescue.2');
+    expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1/before-rescue.2');
     expect(disk.list('/m1/before-rescue.2')).toEqual(['member']);
     expect(disk.list('/')).toEqual(['m1', 's.db']);
     // The volume is full.
     await serve('/m1');
     const own = volume.fault;
     volume.fault = (op, path, ...range) => (op === 'write' && path.startsWith('/m1/before-rescue') ? 'ENOSPC' : own(op, path, ...range));
-    expect(await makeSole(tool, rescue)).toBe('/m1.before-rescue');
+    expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1.before-rescue');
     expect(disk.list('/m1')).toEqual(['before-rescue', 'before-rescue.2', 'lost+found', 'member']);
   });
 
   it('keeps its first copy when it is repeated, and makes another one after a write', async () => {
     await member('m1', [1, 2], 3);
     const before = contentOf('/m1');
-    expect(await makeSole(tool, options)).toBe('/copy');
-    expect(await makeSole(tool, options)).toBe('/copy');
+    expect(await forceSingleMemberCluster(tool, options)).toBe('/copy');
+    expect(await forceSingleMemberCluster(tool, options)).toBe('/copy');
     expect(contentOf('/copy')).toEqual(before);
     await serve('/m1');
     const since = contentOf('/m1');
-    expect(await makeSole(tool, options)).toBe('/copy.2');
+    expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.2');
     expect([contentOf('/copy'), contentOf('/copy.2')]).toEqual([before, since]);
     // A start tells people to take the one with the highest number.
     disk.removeTree('/copy');
     await serve('/m1');
-    expect(await makeSole(tool, options)).toBe('/copy.3');
+    expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.3');
   });
 
   it('makes another copy when the member went on with the first one beside the others', async () => {
     await member('m1', [1, 2], 3);
-    await makeSole(tool, options);
+    await forceSingleMemberCluster(tool, options);
     disk.removeTree('/m1');
     // Like that copy, and a later leader has begun.
     await member('m1', [1, 2, 4], 3);
-    expect(await makeSole(tool, options)).toBe('/copy.2');
+    expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.2');
   });
 
   it.each([[[1, 2, 2]], [[1, 2, 4]], [[1, 2, 4, 4, 4]]])('is refused when the member has run with the copy instead: %j', async (terms) => {
     await member('m1', terms, 3);
     disk.rename('/m1', '/used');
     await member('m1', [1, 2], 3);
-    await makeSole(tool, { ...options, copy: copyNameOf('/m1') });
+    await forceSingleMemberCluster(tool, { ...options, copy: defaultRescueCopyPath('/m1') });
     disk.removeTree('/m1.before-rescue');
     disk.rename('/used', '/m1.before-rescue');
-    await expect(readSurvivor(tool, '/m1', '')).rejects.toThrow('the member has run with the copy /m1.before-rescue.');
-    await expect(readSurvivor(tool, '/m1', '')).rejects.toThrow('But if /m1 was restored from a backup');
-    expect(await readSurvivor(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
+    await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow('the member has run with the copy /m1.before-rescue.');
+    await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow('But if /m1 was restored from a backup');
+    expect(await readSurvivingMember(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
     // Each has writes of its own now.
     await serve('/m1');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ lastIndex: 8 });
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ lastIndex: 8 });
   });
 
   it('is seen as it was before, until something is written: a rescue of several can be repeated', async () => {
     await member('m1', [1, 2], 3);
     await member('m2', [1], 3);
-    const before = await readSurvivor(tool, '/m1', '');
-    const rescue = { ...options, copy: copyNameOf('/m1') };
-    await makeSole(tool, rescue);
-    const again = await readSurvivor(tool, '/m1', '');
+    const before = await readSurvivingMember(tool, '/m1', '');
+    const rescue = { ...options, copy: defaultRescueCopyPath('/m1') };
+    await forceSingleMemberCluster(tool, rescue);
+    const again = await readSurvivingMember(tool, '/m1', '');
     expect({ ...again, termAt: undefined }).toEqual({ ...before, rescuedFrom: '/m1.before-rescue', termAt: undefined });
     expect(again.termAt(6)).toBeUndefined();
-    expect(await makeSole(tool, rescue)).toBe('/m1.before-rescue');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1.before-rescue', lastIndex: 5 });
+    expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1.before-rescue');
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ rescuedFrom: '/m1.before-rescue', lastIndex: 5 });
     await serve('/m1');
-    expect(await readSurvivor(tool, '/m1', '')).toMatchObject({ rescuedFrom: undefined, lastIndex: 8, removed: { size: 2 } });
+    expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ rescuedFrom: undefined, lastIndex: 8, removed: { size: 2 } });
   });
 });

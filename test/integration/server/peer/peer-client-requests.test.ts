@@ -3,8 +3,8 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { type AddressInfo, createServer as createNetServer, type LookupFunction, type Server as NetServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type Answer, type AskOptions, forwardedMax, PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { askRenewal, askTimeToLive } from '../../../../src/server/peer/questions.ts';
+import { type PeerHttpResponse, type PeerRequestOptions, concurrentForwardsMax, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { forwardLeaseRenew, forwardLeaseTimeToLive } from '../../../../src/server/peer/questions.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -55,8 +55,8 @@ afterAll(() => {
 
 const clientOf = (urls: readonly string[], lookup: LookupFunction = () => undefined, dialMs = 60_000): PeerClient =>
   new PeerClient({ urls, dialMs, lookup });
-const get: AskOptions = { method: 'GET', path: '/version', timeoutMs: 60_000, bytesMax: 1000 };
-const ask = (options: Partial<AskOptions> = {}): Promise<{ error: string | undefined; answer: Answer | undefined }> =>
+const get: PeerRequestOptions = { method: 'GET', path: '/version', timeoutMs: 60_000, bytesMax: 1000 };
+const ask = (options: Partial<PeerRequestOptions> = {}): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
   new Promise((resolve) =>
     client.ask({ ...get, ...options }, (error, got) => {
       answered++;
@@ -142,7 +142,7 @@ it('a question is asked again when its idle connection was closed meanwhile', as
   expect((await ask()).error).toContain('ECONNRESET');
 });
 
-it.each<[string, () => void, Partial<AskOptions>, RegExp]>([
+it.each<[string, () => void, Partial<PeerRequestOptions>, RegExp]>([
   ['does not come', () => (answer = () => undefined), { timeoutMs: 20 }, /^GET http:\/\/127\.0\.0\.1:\d+\/version: timed out$/],
   [
     'breaks off',
@@ -220,7 +220,7 @@ it('a close ends what is being dialled', async () => {
 });
 
 describe('forwarded requests to a peer that hangs', () => {
-  const count = forwardedMax + 20;
+  const count = concurrentForwardsMax + 20;
   let held: ServerResponse[];
   let ended: number;
 
@@ -228,15 +228,15 @@ describe('forwarded requests to a peer that hangs', () => {
     [held, ended] = [[], 0];
     answer = (request, response) => void (request.method === 'POST' ? held.push(response) : response.end('here'));
     for (let i = 0; i < count / 2; i++) {
-      askRenewal(client, { id: 1n, timeoutMs: 60_000 }, () => ended++);
-      askTimeToLive(client, { id: 1n, withKeys: false, timeoutMs: 60_000 }, () => ended++);
+      forwardLeaseRenew(client, { id: 1n, timeoutMs: 60_000 }, () => ended++);
+      forwardLeaseTimeToLive(client, { id: 1n, withKeys: false, timeoutMs: 60_000 }, () => ended++);
     }
-    await until('the first requests', () => held.length >= forwardedMax);
+    await until('the first requests', () => held.length >= concurrentForwardsMax);
   });
 
   it('take a limited number of connections, delay no other request, and are all sent later', async () => {
     expect((await ask()).error).toBeUndefined();
-    expect(sockets.size).toBe(forwardedMax + 1);
+    expect(sockets.size).toBe(concurrentForwardsMax + 1);
     answer = (_request, response) => void response.end();
     for (const response of held) response.end();
     await until('all answers', () => ended === count);
@@ -245,13 +245,13 @@ describe('forwarded requests to a peer that hangs', () => {
 
   it('time out while they wait', async () => {
     expect((await ask({ isForwarded: true, timeoutMs: 1 })).error).toMatch(/timed out$/);
-    expect(asked).toHaveLength(forwardedMax);
+    expect(asked).toHaveLength(concurrentForwardsMax);
   });
 
   it('end with a close, and open no further connections', async () => {
     client.close();
     await until('all requests to end', () => ended === count);
-    expect(asked).toHaveLength(forwardedMax);
+    expect(asked).toHaveLength(concurrentForwardsMax);
   });
 });
 

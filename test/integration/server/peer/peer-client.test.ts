@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:https';
 import { type AddressInfo, createServer as createNetServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { type Answer, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { type PeerHttpResponse, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { Authority } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -43,7 +43,7 @@ const clientThat = (refuses: string | undefined, { port = (server.address() as A
     lookup: () => undefined,
     tls: { dialOptions: () => ({}), verifyServer: () => refuses },
   });
-const ask = (client: PeerClient, bytesMax = 1000): Promise<{ error: string | undefined; answer: Answer | undefined }> =>
+const ask = (client: PeerClient, bytesMax = 1000): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
   new Promise((resolve) =>
     client.ask({ method: 'GET', path: '/version', timeoutMs: 10_000, bytesMax }, (error, answer) =>
       resolve({ error: error?.message, answer }),

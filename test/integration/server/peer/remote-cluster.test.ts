@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { startingEmptyText, startingText } from '../../../../src/server/membership/remote-cluster.ts';
-import { RemoteCluster } from '../../../../src/server/peer/remote-cluster.ts';
+import { peerStartingEmptyMessage, peerStartingMessage } from '../../../../src/server/membership/remote-cluster.ts';
+import { RemoteClusterClient } from '../../../../src/server/peer/remote-cluster.ts';
 
 type Answers = Readonly<Record<string, string>>;
 
@@ -16,7 +16,7 @@ let urls: string[];
 let [first, second]: Answers[] = [];
 let clusterId: string | undefined;
 let asked: string[];
-const remote = new RemoteCluster({ clock: new RealClock(), log: silentLog, dialMs: 60_000 });
+const remote = new RemoteClusterClient({ clock: new RealClock(), log: silentLog, dialMs: 60_000 });
 
 beforeAll(async () => {
   servers = [0, 1].map((i) =>
@@ -71,18 +71,18 @@ describe('members', () => {
 it('a member is found wherever it is among the URLs, by its id and that of its cluster', async () => {
   const member = { memberId: 0x8e9e05c52164694dn, clusterId: 0x9cn };
   [first, second] = [{ '/members/own-id': '5\n' }, { '/members/own-id': '8e9e05c52164694d\n' }];
-  expect(await remote.whereRuns(member, urls, timeoutMs)).toBe(urls[1]);
-  expect(await remote.whereRuns(member, urls.slice(0, 1), timeoutMs)).toBeUndefined();
-  expect(await remote.whereRuns({ ...member, clusterId: 7n }, urls, timeoutMs)).toBeUndefined();
+  expect(await remote.findRunningUrl(member, urls, timeoutMs)).toBe(urls[1]);
+  expect(await remote.findRunningUrl(member, urls.slice(0, 1), timeoutMs)).toBeUndefined();
+  expect(await remote.findRunningUrl({ ...member, clusterId: 7n }, urls, timeoutMs)).toBeUndefined();
 });
 
 it('a member that is starting is told from one that runs, and from none', async () => {
-  [first, second] = [{ '/members/own-id': '5\n' }, { '/members/own-id': startingText }];
-  expect([await remote.startsAt(urls, timeoutMs), await remote.startsAt(urls.slice(0, 1), timeoutMs)]).toEqual([true, false]);
+  [first, second] = [{ '/members/own-id': '5\n' }, { '/members/own-id': peerStartingMessage }];
+  expect([await remote.isStartingAt(urls, timeoutMs), await remote.isStartingAt(urls.slice(0, 1), timeoutMs)]).toEqual([true, false]);
   // Nothing depends on a member without data, which may start again and again.
-  for (const answers of [{}, { '/members/own-id': startingEmptyText }]) {
+  for (const answers of [{}, { '/members/own-id': peerStartingEmptyMessage }]) {
     second = answers;
-    expect(await remote.startsAt(urls, timeoutMs)).toBe(false);
+    expect(await remote.isStartingAt(urls, timeoutMs)).toBe(false);
   }
 });
 

@@ -2,13 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { peerLookup } from '../../../../src/server/peer/resolve.ts';
+import { createPeerDnsLookup } from '../../../../src/server/peer/resolve.ts';
 import { DnsServer } from '../../../support/dns.ts';
 import { scratch } from '../../../support/member.ts';
 
 let place: ReturnType<typeof scratch>;
 let dns: DnsServer;
-let lookup: ReturnType<typeof peerLookup>;
+let lookup: ReturnType<typeof createPeerDnsLookup>;
 
 beforeEach(async () => {
   place = scratch();
@@ -16,7 +16,7 @@ beforeEach(async () => {
   const files = { hosts: join(place.dir, 'hosts'), resolv: join(place.dir, 'resolv.conf') };
   writeFileSync(files.hosts, '');
   writeFileSync(files.resolv, `nameserver ${dns.address}\n`);
-  lookup = peerLookup(() => 0, files);
+  lookup = createPeerDnsLookup(() => 0, files);
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
 });
 afterEach(() => {

@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { candidates, parseResolvConf, peerLookup } from '../../../../src/server/peer/resolve.ts';
+import { dnsSearchNames, parseResolvConf, createPeerDnsLookup } from '../../../../src/server/peer/resolve.ts';
 import { DnsServer } from '../../../support/dns.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -24,7 +24,7 @@ beforeEach(() => {
 });
 afterAll(() => dns.close());
 
-const find = (lookup: ReturnType<typeof peerLookup>, name: string): Promise<string> =>
+const find = (lookup: ReturnType<typeof createPeerDnsLookup>, name: string): Promise<string> =>
   new Promise((resolve) => {
     lookup(name, { all: true }, (error, all) => {
       resolve(error === null ? (all as unknown as { address: string }[]).map((a) => a.address).join(' ') : error.message);
@@ -38,7 +38,7 @@ describe('names to ask for', () => {
     ['etcd-0.etcd', 'etcd-0.etcd.a.local. etcd-0.etcd.local. etcd-0.etcd.'],
     ['x.y.z', 'x.y.z. x.y.z.a.local. x.y.z.local.'],
     ['x.', 'x.'],
-  ])('%s', (name, all) => expect(candidates(name, pod).join(' ')).toBe(all));
+  ])('%s', (name, all) => expect(dnsSearchNames(name, pod).join(' ')).toBe(all));
 
   it.each([
     ['search a b.\nsearch . c.d.\n', 'm', 'c.d', 1],
@@ -57,7 +57,7 @@ describe('a look-up', () => {
     dns.addresses.set('etcd-0.etcd.svc.cluster.local', ['127.0.0.5']);
     expect(
       await find(
-        peerLookup(() => 0, files),
+        createPeerDnsLookup(() => 0, files),
         'etcd-0.etcd',
       ),
     ).toBe('127.0.0.5');
@@ -68,14 +68,14 @@ describe('a look-up', () => {
     dns.addresses.set('far', ['fd00::5', '127.0.0.5', '127.0.0.6']);
     expect(
       await find(
-        peerLookup(() => 0, files),
+        createPeerDnsLookup(() => 0, files),
         'far',
       ),
     ).toBe('127.0.0.5 127.0.0.6 fd00::5');
     dns.silentOnIpv6 = true;
     expect(
       await find(
-        peerLookup(() => 0, files),
+        createPeerDnsLookup(() => 0, files),
         'far.',
       ),
     ).toBe('127.0.0.5 127.0.0.6');
@@ -86,7 +86,7 @@ describe('a look-up', () => {
     // One question for each family.
     dns.silentFor = 4;
     const answer = await find(
-      peerLookup(() => 0, files),
+      createPeerDnsLookup(() => 0, files),
       'slow.',
     );
     expect(answer).toBe('127.0.0.5');
@@ -95,7 +95,7 @@ describe('a look-up', () => {
   it('is answered once, also when the other family comes late', async () => {
     dns.addresses.set('slow', ['127.0.0.5', 'fd00::5']);
     dns.silentOnIpv6 = true;
-    const lookup = peerLookup(() => 0, files);
+    const lookup = createPeerDnsLookup(() => 0, files);
     const answers: unknown[] = [];
     lookup('slow.', {}, (_, address) => answers.push(address));
     await until('the first answer', () => answers.length > 0);
@@ -107,14 +107,14 @@ describe('a look-up', () => {
   });
 
   it('looks at the hosts file first, at every name of a line', async () => {
-    const lookup = peerLookup(() => 0, files);
+    const lookup = createPeerDnsLookup(() => 0, files);
     expect(await find(lookup, 'TWO')).toBe('127.0.0.9 ::9');
     expect(await find(lookup, 'one.')).toBe('127.0.0.9');
     expect(await find(lookup, 'three')).toBe('lookup three: no such host');
   });
 
   it('gives one address, or those of one family, to who wants no more', async () => {
-    const lookup = peerLookup(() => 0, files);
+    const lookup = createPeerDnsLookup(() => 0, files);
     const one = (options: object): Promise<unknown[]> => new Promise((resolve) => lookup('two', options, (...args) => resolve(args)));
     expect(await one({})).toEqual([null, '127.0.0.9', 4]);
     expect(await one({ family: 4 })).toEqual([null, '127.0.0.9', 4]);
@@ -125,7 +125,7 @@ describe('a look-up', () => {
 
   it('of a name without addresses is one that nobody has; a name server that is away is another matter', async () => {
     dns.addresses.set('bare', []);
-    const lookup = peerLookup(() => 0, files);
+    const lookup = createPeerDnsLookup(() => 0, files);
     expect(await find(lookup, 'bare.')).toBe('lookup bare.: no such host');
     writeFileSync(files.resolv, 'nameserver 127.0.0.1:1\n');
     expect(await find(lookup, 'bare.')).toBe('lookup bare.: no name server answers');
@@ -136,7 +136,7 @@ describe('a look-up', () => {
 
   it('keeps an answer for five seconds, a failure not at all, and 256 names', async () => {
     let now = 0;
-    const lookup = peerLookup(() => now, files);
+    const lookup = createPeerDnsLookup(() => now, files);
     const names = Array.from({ length: 257 }, (_, i) => `n${i}`);
     const put = (address: string): void => writeFileSync(files.hosts, `${address} ${names.join(' ')}\n`);
     expect(await find(lookup, 'n0')).toContain('no such host');
@@ -158,7 +158,7 @@ describe('a look-up', () => {
     let now = 0;
     // An earlier test's question may still be repeated.
     const asked = (): number => dns.asked.filter((name) => name.startsWith('m.')).length;
-    const lookup = peerLookup(() => now, files);
+    const lookup = createPeerDnsLookup(() => now, files);
     dns.addresses.set('m.default.svc.cluster.local', ['127.0.0.7']);
     expect(await Promise.all(['m', 'm', 'm'].map((name) => find(lookup, name)))).toEqual(['127.0.0.7', '127.0.0.7', '127.0.0.7']);
     expect(asked()).toBe(2);

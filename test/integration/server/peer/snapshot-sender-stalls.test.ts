@@ -2,7 +2,7 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { sendSnapshot } from '../../../../src/server/peer/snapshot-sender.ts';
@@ -49,7 +49,7 @@ function send(more: Partial<Message> = {}): void {
     close: () => undefined,
   } as unknown as BoltSnapshot;
   const own = { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] };
-  const message = { ...newMessage(MessageType.MsgSnap, 2n), from: 1n, ...more };
+  const message = { ...newRaftMessage(MessageType.MsgSnap, 2n), from: 1n, ...more };
   sendSnapshot({ own, client, clock, message, snapshot }, (error, _bytes, answered) => mine.push(error?.message ?? answered));
 }
 /** Looks are fifteen seconds apart. */

@@ -3,11 +3,11 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { sendSnapshot } from '../../../../src/server/peer/snapshot-sender.ts';
-import type { Upload } from '../../../../src/server/peer/upload.ts';
+import type { PeerUpload } from '../../../../src/server/peer/upload.ts';
 import type { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -15,7 +15,7 @@ import { until } from '../../../support/wait.mjs';
 
 type Outcome = { readonly error: string | undefined; readonly bytes: number; readonly answer: unknown };
 
-const message = { ...newMessage(MessageType.MsgSnap, 2n), from: 1n };
+const message = { ...newRaftMessage(MessageType.MsgSnap, 2n), from: 1n };
 const database = Buffer.alloc(300_000, 'd');
 let clock: FakeClock;
 let server: Server;
@@ -58,7 +58,7 @@ afterEach(() => {
   server.close();
 });
 
-function send(failsAt = Infinity, counted = Promise.resolve(database.length)): Upload {
+function send(failsAt = Infinity, counted = Promise.resolve(database.length)): PeerUpload {
   let at = 0;
   const snapshot = {
     totalBytes: () => counted,

@@ -6,9 +6,9 @@ import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
-import { encoderOf } from '../../../../src/server/peer/framing.ts';
+import { createPeerStreamEncoder } from '../../../../src/server/peer/framing.ts';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { StreamReader, type StreamReaderOptions } from '../../../../src/server/peer/stream-reader.ts';
+import { PeerStreamReader, type PeerStreamReaderOptions } from '../../../../src/server/peer/stream-reader.ts';
 import { until } from '../../../support/wait.mjs';
 
 const readTimeoutMs = 1000;
@@ -27,12 +27,12 @@ class RunningTime extends RealClock {
 }
 
 /** A reader that dials this server, not started yet. */
-function readerOf(server: Server, options: Partial<StreamReaderOptions>): { reader: StreamReader; downs: string[]; close: () => void } {
+function readerOf(server: Server, options: Partial<PeerStreamReaderOptions>): { reader: PeerStreamReader; downs: string[]; close: () => void } {
   const { port } = server.address() as AddressInfo;
   const lookup: LookupFunction = (_host, _options, done) => done(null, '127.0.0.1', 4);
   const client = new PeerClient({ urls: [`http://127.0.0.1:${port}`], dialMs: 30_000, lookup });
   const downs: string[] = [];
-  const reader = new StreamReader({
+  const reader = new PeerStreamReader({
     kind: 'message',
     own: { memberId: 1n, clusterId: 3n, serverVersion: '3.7.1', peerUrls: () => [] },
     peer: 2n,
@@ -100,7 +100,7 @@ it('drops what waited in a stream while this process stood still', async () => {
     response.flushHeaders();
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const encoder = encoderOf('message');
+  const encoder = createPeerStreamEncoder('message');
   const send = (term: number): void => {
     encoder.message({ ...MessageCodec.create(), type: MessageType.MsgHeartbeat, to: 1n, from: 2n, term });
     const stream = streams.at(-1);

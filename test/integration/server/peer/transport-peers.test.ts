@@ -7,7 +7,7 @@ import { LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts'
 import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
@@ -67,7 +67,7 @@ afterEach(() => {
 });
 
 describe('a database', () => {
-  const message = { ...newMessage(MessageType.MsgSnap, other), from: self };
+  const message = { ...newRaftMessage(MessageType.MsgSnap, other), from: self };
   let released: number;
   /** Of a store without rows. */
   const view = (): BackendView =>
@@ -156,7 +156,7 @@ describe('questions', () => {
 
   it('for their newest revision go to one peer after the other, since an etcd holds up writes while it reads its rows', async () => {
     transport.addPeer(third, urls);
-    for (const id of [other, third]) transport.send([{ ...newMessage(MessageType.MsgVote, id), from: self }]);
+    for (const id of [other, third]) transport.send([{ ...newRaftMessage(MessageType.MsgVote, id), from: self }]);
     await until('the connections', () => [other, third].every((id) => transport.activeSince(id) !== undefined));
     asked.length = 0;
     const reading: ServerResponse[] = [];
@@ -189,7 +189,7 @@ describe('questions', () => {
 });
 
 describe('a peer', () => {
-  const send = (to: bigint): void => transport.send([{ ...newMessage(MessageType.MsgVote, to), from: self }]);
+  const send = (to: bigint): void => transport.send([{ ...newRaftMessage(MessageType.MsgVote, to), from: self }]);
 
   it('that moved is sent to where it is now', async () => {
     transport.addPeer(third, [`http://${nobody}`]);

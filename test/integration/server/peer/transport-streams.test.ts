@@ -6,9 +6,9 @@ import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { decoderOf } from '../../../../src/server/peer/framing.ts';
+import { createPeerStreamDecoder } from '../../../../src/server/peer/framing.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
@@ -22,7 +22,7 @@ class Stream {
   bufferedBytes = 0;
   aborted = false;
   readonly writes: string[][] = [];
-  readonly #decoder = decoderOf('message', { local: other, remote: self });
+  readonly #decoder = createPeerStreamDecoder('message', { local: other, remote: self });
 
   write(bytes: Uint8Array): boolean {
     const found: string[] = [];
@@ -90,7 +90,7 @@ afterEach(() => {
 });
 
 const to = (id: bigint, more: Partial<Message> = {}): Message => ({
-  ...newMessage(MessageType.MsgAppResp, id),
+  ...newRaftMessage(MessageType.MsgAppResp, id),
   from: self,
   term: 4,
   index: 5,

@@ -7,10 +7,10 @@ import { errors } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
-import { HttpTransport, otherReceiver, removedSender } from '../../../../src/server/peer/transport.ts';
+import { HttpTransport, wrongReceiverMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { until } from '../../../support/wait.mjs';
@@ -64,7 +64,7 @@ afterEach(() => {
 });
 
 const message = (type: MessageType, to: bigint, more: Partial<Message>): Message => ({
-  ...newMessage(type, to),
+  ...newRaftMessage(type, to),
   from: self,
   term: 4,
   ...more,
@@ -94,8 +94,8 @@ it('of several acknowledgements of one turn only the last is sent, and every rej
 it('takes what is for this member, and from nobody who was removed', () => {
   const from = (id: bigint, to: bigint): Message => ({ ...message(MsgAppResp, to, {}), from: id });
   expect(transport.receive(from(other, self))).toBeUndefined();
-  expect(transport.receive(from(gone, self))).toBe(removedSender);
-  expect(transport.receive(from(other, 5n))).toBe(otherReceiver);
+  expect(transport.receive(from(gone, self))).toBe(removedSenderMessage);
+  expect(transport.receive(from(other, 5n))).toBe(wrongReceiverMessage);
   expect(stepped.length).toBe(1);
   transport.stop();
   expect(transport.receive(from(other, self))).toBe('raft is not running');

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { upload, type UploadBody } from '../../../../src/server/peer/upload.ts';
+import { uploadToPeer, type UploadBodyWriter } from '../../../../src/server/peer/upload.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -13,7 +13,7 @@ it('a body that waits for the peer goes on when the upload ends, and can close i
   const urls = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
   const client = new PeerClient({ urls, dialMs: 60_000, lookup: () => undefined });
   let [isWaiting, isClosed] = [false, false];
-  const body = async (to: UploadBody): Promise<void> => {
+  const body = async (to: UploadBodyWriter): Promise<void> => {
     try {
       // More than the system takes for a peer that does not read.
       isWaiting = true;
@@ -24,7 +24,7 @@ it('a body that waits for the peer goes on when the upload ends, and can close i
   };
   const own = { memberId: 1n, clusterId: 9n, serverVersion: '3.7.4', peerUrls: () => [] };
   const outcomes: (string | undefined)[] = [];
-  const sending = upload({ own, client, clock: new FakeClock(), path: '/', body, close: () => undefined }, (error) =>
+  const sending = uploadToPeer({ own, client, clock: new FakeClock(), path: '/', body, close: () => undefined }, (error) =>
     outcomes.push(error?.message),
   );
   await until('the wait', () => isWaiting);

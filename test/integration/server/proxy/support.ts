@@ -3,12 +3,12 @@ import { startMember, type EmbeddedMember } from '../../../../src/server/embed.t
 import { Client } from '../../../../src/client/client.ts';
 import type { ClientOptions } from '../../../../src/client/options.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { processFigures } from '../../../../src/host/process-figures.ts';
+import { processMetricReaders } from '../../../../src/host/process-figures.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { GrpcProxy, type GrpcProxyOptions } from '../../../../src/server/proxy/grpc-proxy.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { Listener } from '../../../../src/wire/listener.ts';
+import { ClientListener } from '../../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 
 export interface ProxyUnderTest {
@@ -30,7 +30,7 @@ export async function proxyBefore(member: EmbeddedMember, options: Partial<GrpcP
     client: { endpoints: member.endpoints, connect: connectHttp2, failFast: true },
     clock,
     log: silentLog,
-    figures: processFigures,
+    figures: processMetricReaders,
     hostname: 'host',
     namespace: '',
     leasingPrefix: '',
@@ -42,7 +42,7 @@ export async function proxyBefore(member: EmbeddedMember, options: Partial<GrpcP
     ...options,
   });
   const grpc = new GrpcServer({ table: proxy.table, limits: defaultWireLimits, clock, observer: proxy.metrics.observer() });
-  const listener = new Listener({ grpc, http: (_request, response) => response.end() });
+  const listener = new ClientListener({ grpc, http: (_request, response) => response.end() });
   await listener.listen({ host: '127.0.0.1' });
   const clients: Client[] = [];
   return {

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { type Random, SeededRandom } from '../../../../src/base/random.ts';
 import { silentLog, type Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { TcpGateway, type GatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';
+import { TcpGateway, type TcpGatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';
 import { CountedClock } from '../../../support/counted.ts';
 import { freePorts } from '../../../support/member.ts';
 import { connectedTo, hasTcpTable, probedConnections } from '../../../support/tcp-table.ts';
@@ -40,7 +40,7 @@ async function member(
 }
 
 async function gatewayTo(
-  targets: readonly Partial<GatewayTarget>[],
+  targets: readonly Partial<TcpGatewayTarget>[],
   retryMs = 50,
   log: Log = silentLog,
   more: Partial<ConstructorParameters<typeof TcpGateway>[0]> = {},

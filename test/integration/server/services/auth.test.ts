@@ -6,9 +6,9 @@ import type { RaftRequest } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { emptyBytes } from '../../../../src/base/bytes.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { registerAuth } from '../../../../src/server/services/auth.ts';
+import { registerAuthService } from '../../../../src/server/services/auth.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { LoneMember, noAuth, refusal, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -18,9 +18,9 @@ type Done = (error: Status | undefined, request: RaftRequest | undefined) => voi
 function server(auth: Partial<AuthStore> & { revision?: number }) {
   const store = { ...noAuth, ...auth };
   const member = new LoneMember({ auth: store });
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0) });
-  registerAuth(context);
+  registerAuthService(context);
   const channel = new InProcessChannel({ table, clock: member.clock });
   const login = (signal?: AbortSignal) => channel.unary(Auth.authenticate, { name: 'ann', password: 'secret' }, { signal });
   return { store, member, context, channel, login };

@@ -3,9 +3,9 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Maintenance, methods, Watch, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { authorize, mustHaveRule, needOf } from '../../../../src/server/auth/rules.ts';
+import { authorizeRpc, assertHasAuthRule, rpcAuthRequirement } from '../../../../src/server/auth/rules.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { LoneMember } from '../../../unit/server/services/lone-member.ts';
 
@@ -37,7 +37,7 @@ describe('admission', () => {
 
   function server(register: (context: ServiceContext) => void): InProcessChannel {
     const member = new LoneMember({ auth: strict });
-    const table = new HandlerTable();
+    const table = new GrpcHandlerTable();
     register(new ServiceContext(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never }));
     const peer = { address: 'test', commonName: undefined, viaGateway: false };
     const channel = new InProcessChannel({ table, clock: member.clock, peer });
@@ -86,12 +86,12 @@ describe('admission', () => {
 
   it('serves nothing that has no rule', () => {
     const odd = { ...methods[0], path: '/etcdserverpb.KV/Odd', name: 'Odd' } as MethodDef;
-    expect(needOf(odd)).toBeUndefined();
-    expect(() => mustHaveRule(odd)).toThrow('every method that is served has a rule');
+    expect(rpcAuthRequirement(odd)).toBeUndefined();
+    expect(() => assertHasAuthRule(odd)).toThrow('every method that is served has a rule');
     expect(() => server((context) => context.unary(odd, () => undefined))).toThrow('every method that is served has a rule');
     expect(() => server((context) => context.stream(odd, () => undefined))).toThrow('every method that is served has a rule');
-    expect(authorize({ auth: strict }, odd, { username: 'root', revision: 3 }, {})).toBe(errors.permissionDenied);
+    expect(authorizeRpc({ auth: strict }, odd, { username: 'root', revision: 3 }, {})).toBe(errors.permissionDenied);
     for (const path of ['/constructor', '__proto__', '/etcdserverpb.KV/range'])
-      expect(needOf({ ...odd, path } as MethodDef)).toBeUndefined();
+      expect(rpcAuthRequirement({ ...odd, path } as MethodDef)).toBeUndefined();
   });
 });

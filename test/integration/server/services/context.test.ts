@@ -3,14 +3,14 @@ import { expect, it } from 'vitest';
 import { ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance, Watch } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import { acceptOrFail, Proposal, ServiceContext, type EncodedCall } from '../../../../src/server/services/context.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { failCallOnError, ProposalCall, ServiceContext, type EncodedUnaryCall } from '../../../../src/server/services/context.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 import { until } from '../../../support/wait.mjs';
 
 const contextOf = (of: object): ServiceContext =>
-  new ServiceContext(new HandlerTable(), Object.assign(Object.create(new LoneMember()) as LoneMember, of), {
+  new ServiceContext(new GrpcHandlerTable(), Object.assign(Object.create(new LoneMember()) as LoneMember, of), {
     snapshots: new ZeroSnapshot(0),
   });
 
@@ -48,15 +48,15 @@ it('a proposal answers once, with header and body or with the reason', () => {
   const context = contextOf({});
   const said: unknown[] = [];
   const call = { fail: (s: Status) => said.push(s), replyEncoded: (parts: readonly Uint8Array[]) => said.push(parts.slice(1)) };
-  const proposal = new Proposal(context, call as unknown as EncodedCall);
-  const [a, b] = [utf8('a'), utf8('b')];
+  const proposal = new ProposalCall(context, call as unknown as EncodedUnaryCall);
+  const [a, b] = [utf8Bytes('a'), utf8Bytes('b')];
   const result = { error: undefined, rev: 1, whenCompacted: undefined };
   for (const body of [[], [a], [a, b]]) proposal.complete(undefined, { ...result, body });
   proposal.complete(undefined, { ...result, error: errors.noSpace, body: [] });
   proposal.complete(errors.timeout, undefined);
   expect(said).toEqual([[], [a], [a, b], errors.noSpace, errors.timeout]);
-  expect(acceptOrFail(call, undefined)).toBe(true);
-  expect(acceptOrFail(call, errors.noLeader)).toBe(false);
+  expect(failCallOnError(call, undefined)).toBe(true);
+  expect(failCallOnError(call, errors.noLeader)).toBe(false);
   expect(said.at(-1)).toBe(errors.noLeader);
 });
 
@@ -104,7 +104,7 @@ it('streams too wait until the member knows their token, and keep what was asked
     const stream = channel.stream(Watch.watch, {});
     stream.onMessage = (m) => told.push(m.created);
     stream.onEnd = (status) => told.push(status.message);
-    stream.send({ createRequest: { key: utf8('k') } });
+    stream.send({ createRequest: { key: utf8Bytes('k') } });
     return { told, cancel: () => stream.cancel() };
   };
   const [known, refused, gone] = [open(), open(), open()];
@@ -128,8 +128,8 @@ it('a read that waits for the member to catch up is not served for a caller that
   member.kv.range = (query) => (read++, range(query));
   const abort = new AbortController();
   const [kept, gone] = [
-    channel.unary(KV.range, { key: utf8('k') }),
-    refusal(channel.unary(KV.range, { key: utf8('k') }, { signal: abort.signal })),
+    channel.unary(KV.range, { key: utf8Bytes('k') }),
+    refusal(channel.unary(KV.range, { key: utf8Bytes('k') }, { signal: abort.signal })),
   ];
   abort.abort();
   await gone;

@@ -2,18 +2,18 @@
 import { describe, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
-import { freeLeaseId } from '../../../../src/server/services/lease.ts';
+import { pickUnusedLeaseId } from '../../../../src/server/services/lease.ts';
 import { registerServices } from '../../../../src/server/services/services.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 
 it('an id that the member picks is positive and free', () => {
   const ids = [0n, 1n << 63n, 5n, (1n << 63n) | 6n];
   const member = { nextId: () => ids.shift(), lessor: { has: (id: bigint) => id === 5n } } as unknown as MemberFacade;
-  expect(freeLeaseId(member)).toBe(6n);
+  expect(pickUnusedLeaseId(member)).toBe(6n);
 });
 
 it('a grant without an id is given one, another keeps its own', async () => {
@@ -28,7 +28,7 @@ it('a grant without an id is given one, another keeps its own', async () => {
 
 it('no more leases are granted than there may be', async () => {
   const member = new LoneMember();
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const limits = { watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 2 };
   registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits });
   const channel = new InProcessChannel({ table, clock: member.clock });
@@ -44,14 +44,14 @@ describe('the time that is left', () => {
     const { channel, member } = services;
     await channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
     const txn = member.kv.write();
-    txn.put(utf8('k'), utf8('v'), 5n);
+    txn.put(utf8Bytes('k'), utf8Bytes('v'), 5n);
     txn.end();
     const ask = member.leaseTimeToLive.bind(member);
     member.leaseTimeToLive = (id, keys, done) =>
       ask(id, keys, (error, lease) => done(error, lease && { ...lease, ttl: Math.min(lease.ttl, 41) }));
     const plain = await channel.unary(Lease.leaseTimeToLive, { ID: 5n });
     expect(plain).toMatchObject({ ID: 5n, TTL: 41, grantedTTL: 60, keys: [], header: { revision: 2 } });
-    expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true })).keys.map(latin1)).toEqual(['k']);
+    expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true })).keys.map(bytesToLatin1)).toEqual(['k']);
     expect(await channel.unary(Lease.leaseTimeToLive, { ID: 6n })).toMatchObject({ ID: 6n, TTL: -1, grantedTTL: 0 });
     member.leaseTimeToLive = (_id, _keys, done) => done(errors.timeout, undefined);
     expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n }))).toEqual(errors.timeout);

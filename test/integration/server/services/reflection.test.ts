@@ -4,7 +4,7 @@ import descriptor from 'protobufjs/ext/descriptor.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { methods } from '../../../../src/api/gen/methods.ts';
 import { ServerReflection, type ServerReflectionRequest, type ServerReflectionResponse } from '../../../../src/api/gen/grpc-reflection.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import type { Status } from '../../../../src/api/status.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
@@ -22,7 +22,7 @@ const v1alpha = { ...v1, path: v1.path.replace('.v1.', '.v1alpha.') };
 
 /** One stream with these questions; the answers, and how the stream ended. */
 function ask(
-  questions: readonly Init<ServerReflectionRequest>[],
+  questions: readonly MessageInit<ServerReflectionRequest>[],
   method: typeof v1 = v1,
 ): Promise<{ answers: ServerReflectionResponse[]; end: Status }> {
   return new Promise((resolve) => {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
 import { LoneMember, refusal, Services } from '../../../unit/server/services/lone-member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -23,7 +23,7 @@ it('keepalives that wait for the leader are all answered, however many', async (
 
 it.each([
   ['one key', {}],
-  ['a range', { rangeEnd: utf8('l') }],
+  ['a range', { rangeEnd: utf8Bytes('l') }],
 ])('a read of %s that waited is refused when permissions changed meanwhile', async (_, more) => {
   let revision = 7;
   const auth = {
@@ -36,7 +36,7 @@ it.each([
   await services.put('k', 'secret');
   const waiting: ((error: Status | undefined) => void)[] = [];
   services.member.linearizableRead = (done) => waiting.push(done);
-  const read = (): Promise<unknown> => services.channel.unary(KV.range, { key: utf8('k'), ...more });
+  const read = (): Promise<unknown> => services.channel.unary(KV.range, { key: utf8Bytes('k'), ...more });
 
   const sound = read();
   await until(() => waiting.length === 1);

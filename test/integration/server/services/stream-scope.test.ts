@@ -3,8 +3,8 @@ import { beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
-import type { StreamScope } from '../../../../src/server/services/stream-scope.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import type { StreamCallScope } from '../../../../src/server/services/stream-scope.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { LoneMember, noAuth, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 
 let member: LoneMember;
@@ -18,10 +18,10 @@ function open(metadata: Record<string, string> = {}, denied?: Status) {
   const auth =
     denied === undefined ? noAuth : { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkUser: () => denied };
   member = new LoneMember({ auth });
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const audit = { asked: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) => said.push([user, message, why]) };
   const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0), audit: audit as never });
-  let scope: StreamScope<unknown, unknown> | undefined;
+  let scope: StreamCallScope<unknown, unknown> | undefined;
   context.stream(Lease.leaseKeepAlive, (opened) => (scope = opened as never));
   const call = {
     metadata: new Map(Object.entries(metadata).map(([k, v]) => [k, [v]])),
@@ -32,7 +32,7 @@ function open(metadata: Record<string, string> = {}, denied?: Status) {
     fail: (status: Status) => said.push(status),
   };
   table.streams.get(Lease.leaseKeepAlive.path)!.handler(call as never);
-  scope!.onOver(() => said.push('over'));
+  scope!.onStreamEnd(() => said.push('over'));
   return { scope: scope!, call };
 }
 
@@ -50,7 +50,7 @@ it.each<[string, (o: ReturnType<typeof open>) => void, unknown[]]>([
   for (const again of [() => opened.scope.end(), () => opened.scope.fail(errors.timeout), () => opened.call.onCancel?.()]) again();
   expect(said).toEqual(wanted);
   // What is taken by one that is over is let go at once.
-  opened.scope.onOver(() => said.push('late'));
+  opened.scope.onStreamEnd(() => said.push('late'));
   expect(said.at(-1)).toBe('late');
 });
 

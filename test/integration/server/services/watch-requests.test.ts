@@ -2,11 +2,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { registerServices } from '../../../../src/server/services/services.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { LoneMember, noAuth, Opened, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -21,16 +21,16 @@ beforeEach(() => {
 });
 
 /** Sends a request, and gives the next message. */
-async function ask(request: Init<WatchRequest>, of: Stream = w): Promise<WatchResponse> {
+async function ask(request: MessageInit<WatchRequest>, of: Stream = w): Promise<WatchResponse> {
   const before = of.got.length;
   of.stream.send(request);
   await until(() => of.got.length > before);
   return of.got[before]!;
 }
-const create = (key: string, more: object = {}) => ask({ createRequest: { key: utf8(key), ...more } });
+const create = (key: string, more: object = {}) => ask({ createRequest: { key: utf8Bytes(key), ...more } });
 const events = (m: WatchResponse | undefined): string[] =>
   (m?.events ?? []).map(
-    (e) => `${e.type === 1 ? 'delete' : 'put'} ${latin1(e.kv!.key)}${e.prevKv === undefined ? '' : ` was ${latin1(e.prevKv.value)}`}`,
+    (e) => `${e.type === 1 ? 'delete' : 'put'} ${bytesToLatin1(e.kv!.key)}${e.prevKv === undefined ? '' : ` was ${bytesToLatin1(e.prevKv.value)}`}`,
   );
 /** What is told of a change: so many events, each with its watcher. */
 async function eventsOf(change: () => void, count: number): Promise<string[]> {
@@ -48,22 +48,22 @@ function write(change: (txn: ReturnType<typeof services.member.kv.write>) => voi
 describe('a watcher', () => {
   it('is told its id and the revision, and sees what it asked for alone', async () => {
     expect(await create('a')).toMatchObject({ watchId: 0, created: true, canceled: false, header: { revision: 1 } });
-    expect((await create('a', { rangeEnd: utf8('c'), filters: [0] })).watchId).toBe(1);
-    expect((await create('a', { rangeEnd: utf8('c'), filters: [1], prevKv: true })).watchId).toBe(2);
+    expect((await create('a', { rangeEnd: utf8Bytes('c'), filters: [0] })).watchId).toBe(1);
+    expect((await create('a', { rangeEnd: utf8Bytes('c'), filters: [1], prevKv: true })).watchId).toBe(2);
     expect((await create('b', { rangeEnd: Buffer.of(0) })).watchId).toBe(3);
-    expect((await create('', { rangeEnd: utf8('b') })).watchId).toBe(4);
-    write((txn) => txn.put(utf8('a'), utf8('1'), 0n));
+    expect((await create('', { rangeEnd: utf8Bytes('b') })).watchId).toBe(4);
+    write((txn) => txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n));
     await until(() => w.got.flatMap(events).length === 3);
     const seen = await eventsOf(
       () =>
         write((txn) => {
-          txn.put(utf8('b'), utf8('2'), 0n);
-          txn.deleteRange({ key: utf8('a'), end: undefined });
+          txn.put(utf8Bytes('b'), utf8Bytes('2'), 0n);
+          txn.deleteRange({ key: utf8Bytes('a'), end: undefined });
         }),
       5,
     );
     expect(seen.sort()).toEqual(['0: delete a', '1: delete a', '2: put b', '3: put b', '4: delete a']);
-    const again = await eventsOf(() => write((txn) => txn.put(utf8('b'), utf8('3'), 0n)), 2);
+    const again = await eventsOf(() => write((txn) => txn.put(utf8Bytes('b'), utf8Bytes('3'), 0n)), 2);
     expect(again.sort()).toEqual(['2: put b was 2', '3: put b']);
   });
 
@@ -106,10 +106,10 @@ describe('a watcher', () => {
 it('a large change comes in fragments to who takes them, to others whole', async () => {
   services = new Services({ config: { maxRequestBytes: 1000 } });
   w = services.stream(Watch.watch);
-  await create('a', { rangeEnd: utf8('c'), fragment: true });
-  await create('a', { rangeEnd: utf8('c') });
+  await create('a', { rangeEnd: utf8Bytes('c'), fragment: true });
+  await create('a', { rangeEnd: utf8Bytes('c') });
   write((txn) => {
-    for (const key of ['a', 'b']) txn.put(utf8(key), new Uint8Array(300_000), 0n);
+    for (const key of ['a', 'b']) txn.put(utf8Bytes(key), new Uint8Array(300_000), 0n);
   });
   await until(() => w.got.flatMap((m) => m.events).length === 4);
   const told = w.got.slice(2).map((m) => [m.watchId, m.events.length, m.fragment]);
@@ -121,13 +121,13 @@ it('a large change comes in fragments to who takes them, to others whole', async
 });
 
 it.each([true, false])('very many events of one change come before what follows, to a client that reads: %s', async (reads) => {
-  await create('k', { rangeEnd: utf8('l') });
+  await create('k', { rangeEnd: utf8Bytes('l') });
   if (!reads) w.stream.pause();
   write((txn) => {
-    for (let i = 0; i < 1100; i++) txn.put(utf8(`k${i}`), new Uint8Array(100), 0n);
+    for (let i = 0; i < 1100; i++) txn.put(utf8Bytes(`k${i}`), new Uint8Array(100), 0n);
   });
-  write((txn) => txn.put(utf8('k'), utf8('later'), 0n));
-  w.stream.send({ createRequest: { key: utf8('x') } });
+  write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('later'), 0n));
+  w.stream.send({ createRequest: { key: utf8Bytes('x') } });
   if (reads) await until(() => w.got.length > 1);
   // Long enough for all that goes on without the client.
   else for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
@@ -138,7 +138,7 @@ it.each([true, false])('very many events of one change come before what follows,
   const told = w.got.slice(1).filter((m) => !m.created);
   expect(told.map((m) => m.events.length)).toEqual([1100, 1]);
   expect(events(told[1]!)).toEqual(['put k']);
-  write((txn) => txn.put(utf8('k'), utf8('last'), 0n));
+  write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('last'), 0n));
   await until(() => w.got.length === 5);
   w.stream.cancel();
   await until(() => services.member.kv.watchers.watcherCount === 0);
@@ -157,25 +157,25 @@ it('how long messages take is told by their kind', async () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   clock.msPerRead = 1;
   const member = new LoneMember({ clock, config: { watchProgressNotifyMs: 10_000 } });
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   registerServices(table, member, { snapshots: new ZeroSnapshot(0), watchTimes: watchTimes as never });
   const stream = new InProcessChannel({ table, clock }).stream(Watch.watch);
   const got: WatchResponse[] = [];
   stream.onMessage = (m) => got.push(m);
-  stream.send({ createRequest: { key: utf8('a'), progressNotify: true } });
+  stream.send({ createRequest: { key: utf8Bytes('a'), progressNotify: true } });
   await until(() => got.length === 1);
   clock.advance(11_000);
   await until(() => got.length === 2);
   const txn = member.kv.write();
-  txn.put(utf8('a'), utf8('1'), 0n);
+  txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n);
   txn.end();
   await until(() => got.length === 3);
   const later = member.kv.write();
-  later.put(utf8('a'), utf8('2'), 0n);
+  later.put(utf8Bytes('a'), utf8Bytes('2'), 0n);
   later.end();
   await until(() => got.length === 4);
   member.kv.compact(3, () => {});
-  stream.send({ createRequest: { key: utf8('a'), startRevision: 1 } });
+  stream.send({ createRequest: { key: utf8Bytes('a'), startRevision: 1 } });
   await until(() => got.at(-1)?.compactRevision === 3);
   expect(told).toEqual(['control', 'progress', '1 events', '1 events', 'control', 'control']);
 });
@@ -185,11 +185,11 @@ describe('a watch id below zero', () => {
     await create('a', { watchId: -7 });
     w.stream.send({ cancelRequest: { watchId: -2 } });
     expect((await create('b')).created).toBe(true);
-    expect(await eventsOf(() => write((txn) => txn.put(utf8('a'), utf8('1'), 0n)), 1)).toEqual(['-7: put a']);
+    expect(await eventsOf(() => write((txn) => txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n)), 1)).toEqual(['-7: put a']);
   });
 
   it('stays in use after a compaction until it is cancelled, and then progress is answered again', async () => {
-    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8Bytes('a'), utf8Bytes(value), 0n));
     await new Promise((resolve) => services.member.kv.compact(3, resolve));
     await create('a');
     await create('a', { watchId: -7, startRevision: 1 });
@@ -205,7 +205,7 @@ describe('refused', () => {
   const refused = (cancelReason: string) => ({ watchId: -1, created: true, canceled: true, cancelReason, header: { revision: 1 } });
 
   it('is a range without keys, and a revision below zero', async () => {
-    for (const end of ['a', 'b']) expect(await create('b', { rangeEnd: utf8(end) })).toMatchObject(refused('mvcc: watcher range is empty'));
+    for (const end of ['a', 'b']) expect(await create('b', { rangeEnd: utf8Bytes(end) })).toMatchObject(refused('mvcc: watcher range is empty'));
     expect(await create('b', { startRevision: -1 })).toMatchObject(refused(errors.compacted.message));
     expect(services.member.kv.watchers.watcherCount).toBe(0);
   });
@@ -227,7 +227,7 @@ describe('refused', () => {
     [{ watchersPerStreamMax: 9, watchersMax: 2 }, [true, true, false, false]],
   ])('are more watchers than there may be: %o', async (most, wanted) => {
     const member = new LoneMember();
-    const table = new HandlerTable();
+    const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
     const channel = new InProcessChannel({ table, clock: member.clock });
     const got: WatchResponse[] = [];
@@ -235,7 +235,7 @@ describe('refused', () => {
     for (const s of streams) s.onMessage = (m) => got.push(m);
     for (const s of [0, 0, 0, 1]) {
       const before = got.length;
-      streams[s]?.send({ createRequest: { key: utf8('a') } });
+      streams[s]?.send({ createRequest: { key: utf8Bytes('a') } });
       await until(() => got.length > before);
     }
     expect(got.map((m) => !m.canceled)).toEqual(wanted);
@@ -247,10 +247,10 @@ describe('refused', () => {
     { watchersPerStreamMax: 9, watchersMax: 2 },
   ])('are more watchers than there may be, with those that a compaction ended: %o', async (most) => {
     const { member } = services;
-    const table = new HandlerTable();
+    const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
     const channel = new InProcessChannel({ table, clock: member.clock });
-    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8Bytes('a'), utf8Bytes(value), 0n));
     await new Promise((resolve) => member.kv.compact(3, resolve));
     // The second stream gets the room that the first one had.
     for (let streams = 0; streams < 2; streams++) {
@@ -288,12 +288,12 @@ describe('progress', () => {
   it('includes every write before the request, also while thousands of watchers are told', async () => {
     const { watchers } = services.member.kv;
     const crowd = watchers.open(() => true);
-    const options = { key: utf8('a'), end: undefined, startRev: 0, filterPut: false, filterDelete: false, prevKv: false };
+    const options = { key: utf8Bytes('a'), end: undefined, startRev: 0, filterPut: false, filterDelete: false, prevKv: false };
     for (let i = 0; i < 50_000; i++) crowd.watch(options, 0);
     const idle = services.stream(Watch.watch);
-    await ask({ createRequest: { key: utf8('b') } }, idle);
+    await ask({ createRequest: { key: utf8Bytes('b') } }, idle);
     await create('a');
-    for (const value of ['1', '2']) write((txn) => txn.put(utf8('a'), utf8(value), 0n));
+    for (const value of ['1', '2']) write((txn) => txn.put(utf8Bytes('a'), utf8Bytes(value), 0n));
     for (const { stream } of [w, idle]) stream.send({ progressRequest: {} });
     await until(() => [w, idle].every(({ got }) => got.some((m) => m.watchId === -1)));
     expect(idle.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
@@ -319,7 +319,7 @@ describe('progress', () => {
     expect(await told(9999)).toEqual([]);
     // Streams are spread over a tenth of the interval.
     expect(await told(1001)).toEqual([0, 1]);
-    write((txn) => txn.put(utf8('a'), utf8('1'), 0n));
+    write((txn) => txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n));
     await until(() => w.got.at(-1)?.events.length === 1);
     expect(await told(11_000)).toEqual([1]);
     expect(await told(11_000)).toEqual([0, 1]);

@@ -9,9 +9,9 @@ import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/client/client.ts';
-import type { Console } from '../../../../src/console/console.ts';
+import type { WebConsole } from '../../../../src/console/console.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
-import { memberAccess, openConsole } from '../../../../src/server/start/console-door.ts';
+import { createMemberClusterAccess, openMemberConsole } from '../../../../src/server/start/console-door.ts';
 import { Authority } from '../../../support/certificates.ts';
 import { clock, configOf } from '../../../unit/server/bootstrap/harness.ts';
 import { request, type Reply, type RequestOptions } from '../../console/visitor.ts';
@@ -22,16 +22,16 @@ beforeAll(async () => {
 });
 afterAll(() => member.close());
 
-const open: Console[] = [];
+const open: WebConsole[] = [];
 afterAll(() => open.forEach((console) => console.close()));
-function consoleOf(...args: readonly string[]): Console {
+function consoleOf(...args: readonly string[]): WebConsole {
   const channel = () => member.channel();
-  const console = openConsole({ config: configOf(args), clock, log: silentLog, channel, metrics: () => member.metrics() });
+  const console = openMemberConsole({ config: configOf(args), clock, log: silentLog, channel, metrics: () => member.metrics() });
   open.push(console);
   return console;
 }
 
-const ask = (console: Console, method: string, question: object = {}, options: RequestOptions = {}): Promise<Reply> =>
+const ask = (console: WebConsole, method: string, question: object = {}, options: RequestOptions = {}): Promise<Reply> =>
   request(console, `/api/${method}`, {
     method: 'POST',
     body: JSON.stringify(question),
@@ -55,7 +55,7 @@ describe('without users', () => {
   });
 
   it('a client certificate lets in from elsewhere, and TLS alone does not', async () => {
-    const statusOf = async (console: Console, secure: boolean): Promise<number> =>
+    const statusOf = async (console: WebConsole, secure: boolean): Promise<number> =>
       (await ask(console, 'me', {}, { peer: '10.0.0.1:5', secure })).status;
     const demanding = consoleOf('--client-cert-auth', '--trusted-ca-file=/ca', '--cert-file=/c', '--key-file=/k');
     expect(await statusOf(demanding, true)).toBe(200);
@@ -114,7 +114,7 @@ it('answers its page at the public address, however the proxy calls it', async (
 describe('with users', () => {
   it('each sees what its roles allow', async () => {
     const guarded = await startMember({ flags: { 'bcrypt-cost': 4 } });
-    const console = openConsole({
+    const console = openMemberConsole({
       config: configOf(),
       clock,
       log: silentLog,
@@ -188,7 +188,7 @@ describe('the members', () => {
       [shown, 'shown'],
       [[...shown, ...called], 'called'],
     ] as const) {
-      const access = memberAccess(
+      const access = createMemberClusterAccess(
         configOf([...own, ...args]),
         () => member.channel(),
         () => 'own metrics',

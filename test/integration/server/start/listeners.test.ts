@@ -3,18 +3,18 @@ import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import type { ProcessFigures } from '../../../../src/server/observe/server-metrics.ts';
+import type { ProcessMetricsSource } from '../../../../src/server/observe/server-metrics.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
 import type { ReservedPort } from '../../../../src/server/http/addresses.ts';
-import { furtherMemberDescriptors } from '../../../../src/server/start/descriptors.ts';
-import { openPeerDoor, openPeerTls, openTls, reservePorts, wireLimits } from '../../../../src/server/start/listeners.ts';
-import type { Undo } from '../../../../src/server/start/undo.ts';
+import { fdsPerExtraMember } from '../../../../src/server/start/descriptors.ts';
+import { openPeerServer, openPeerTls, openClientTls, reservePorts, wireLimitsFromConfig } from '../../../../src/server/start/listeners.ts';
+import type { CleanupStack } from '../../../../src/server/start/undo.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { until } from '../../../support/wait.mjs';
 import { configOf as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-const undo: Undo = [];
+const undo: CleanupStack = [];
 const others: Server[] = [];
 afterEach(async () => {
   for (const step of undo.splice(0).reverse()) await step();
@@ -54,7 +54,7 @@ describe('the ports of a configuration', () => {
 
   it('let as many clients wait as the descriptors allow', async () => {
     const config = configOf({ listenClientUrls: ['http://127.0.0.1:0'], listenMetricsUrls: ['http://127.0.0.1:0'] });
-    const [port] = (await reservePorts(config, silentLog, undo, { maxFds: () => 40 } as ProcessFigures)).client;
+    const [port] = (await reservePorts(config, silentLog, undo, { maxFds: () => 40 } as ProcessMetricsSource)).client;
     let closed = 0;
     await new Promise<void>((resolve) => {
       for (let i = 0; i < 25; i++)
@@ -83,13 +83,13 @@ describe('the ports of a configuration', () => {
   });
 
   it('count together with those of other members in the process, which need descriptors for their files', async () => {
-    const figures = { maxFds: () => 400 } as ProcessFigures;
-    const reserve = async (steps: Undo): Promise<ReservedPort> =>
+    const figures = { maxFds: () => 400 } as ProcessMetricsSource;
+    const reserve = async (steps: CleanupStack): Promise<ReservedPort> =>
       (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, steps, figures)).client[0] as ReservedPort;
     const { shared } = (await reserve(undo)).room;
-    const undoSecond: Undo = [];
+    const undoSecond: CleanupStack = [];
     expect((await reserve(undoSecond)).room.shared).toBe(shared);
-    expect(shared.open).toBe(furtherMemberDescriptors);
+    expect(shared.open).toBe(fdsPerExtraMember);
     for (const step of undoSecond) await step();
     expect(shared.open).toBe(0);
   });
@@ -129,9 +129,9 @@ describe('the ports for peers', () => {
       log: silentLog,
       figures: { maxFds: () => descriptors },
     };
-    const serve = await openPeerDoor(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
+    const serve = await openPeerServer(options as unknown as ServerOptions, undefined, (_request, response) => response.end('here'));
     const counts = [];
-    const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessFigures);
+    const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessMetricsSource);
     await before?.(ports.client[0]?.number ?? 0);
     for (const port of ports.peer) {
       undo.push(serve(port));
@@ -168,17 +168,17 @@ describe('the ports for peers', () => {
 
 it('certificates are opened only where something is served by TLS', async () => {
   const plain = 'http://127.0.0.1:1';
-  expect(await openTls(configOf({ listenClientUrls: [plain], listenMetricsUrls: [plain] }), silentLog)).toBeUndefined();
+  expect(await openClientTls(configOf({ listenClientUrls: [plain], listenMetricsUrls: [plain] }), silentLog)).toBeUndefined();
   expect(await openPeerTls(configOf({ listenPeerUrls: [plain] }), silentLog)).toBeUndefined();
   const clientTls = { ...base.clientTls, certFile: '/none', keyFile: '/none' };
   for (const list of ['listenClientUrls', 'listenClientHttpUrls', 'listenMetricsUrls', 'listenConsoleUrls'])
-    await expect(openTls(configOf({ [list]: [plain, 'https://127.0.0.1:2'], clientTls }), silentLog)).rejects.toThrow('/none');
+    await expect(openClientTls(configOf({ [list]: [plain, 'https://127.0.0.1:2'], clientTls }), silentLog)).rejects.toThrow('/none');
   for (const given of [{ certFile: '/none' }, { keyFile: '/none' }])
     await expect(openPeerTls(configOf({ peerTls: { ...base.peerTls, ...given } }), silentLog)).rejects.toThrow();
 });
 
 describe('what clients may ask for', () => {
-  const limits = (...args: readonly string[]): ReturnType<typeof wireLimits> => wireLimits(parsedConfig(args));
+  const limits = (...args: readonly string[]): ReturnType<typeof wireLimitsFromConfig> => wireLimitsFromConfig(parsedConfig(args));
 
   it('is 512 KiB more than a request may have, for all that is around it', () => {
     expect(limits('--max-request-bytes=1000')).toMatchObject({ recvMessageBytesMax: 525_288 });
@@ -203,8 +203,8 @@ describe('what clients may ask for', () => {
   });
 
   it('is bounded by the descriptors that the process has', () => {
-    const figures = { maxFds: () => 1024 } as ProcessFigures;
-    expect(wireLimits(parsedConfig(), figures).connectionsMax).toBe(874);
+    const figures = { maxFds: () => 1024 } as ProcessMetricsSource;
+    expect(wireLimitsFromConfig(parsedConfig(), figures).connectionsMax).toBe(874);
     expect(limits().connectionsMax).toBe(defaultWireLimits.connectionsMax);
   });
 });

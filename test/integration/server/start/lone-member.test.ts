@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import type { RemoteClusterView } from '../../../../src/server/membership/remote-cluster.ts';
-import { LoneMember } from '../../../../src/server/start/lone-member.ts';
+import { LoneMemberGuard } from '../../../../src/server/start/lone-member.ts';
 
 const member = (id: bigint, more: Partial<ClusterMember> = {}): ClusterMember => ({
   id,
@@ -24,7 +24,7 @@ const call = (from: string, cluster = 'c'): { headers: ReadonlyMap<string, strin
 const grown = (): RemoteClusterView => ({ clusterId: 12n, members: [member(1n), member(2n)] });
 
 class World {
-  readonly lone: LoneMember;
+  readonly lone: LoneMemberGuard;
   members = [member(1n)];
   readonly removed = new Set<bigint>();
   readonly former = new Set<string>();
@@ -37,7 +37,7 @@ class World {
       this.asked.push(...urls);
       return Promise.resolve(view());
     };
-    this.lone = new LoneMember({ members });
+    this.lone = new LoneMemberGuard({ members });
   }
 
   recovered(founders = 0): void {

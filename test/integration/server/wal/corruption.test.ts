@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { WAL, type OpenedWal } from '../../../../src/server/wal/wal.ts';
-import { SegmentReader } from '../../../../src/server/wal/segment-reader.ts';
+import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';
 import {
   closed,
   confState,
@@ -44,7 +44,7 @@ function open(m: Machine): OpenedWal | WalError {
 /** Offsets of the records of a whole segment, then the end of its data. */
 function offsetsOf(bytes: Uint8Array): number[] {
   const m = withSegments({ [firstName]: bytes });
-  const reader = new SegmentReader(m.disk.open(first, { write: false }), { crc: 0, isLast: true });
+  const reader = new WalSegmentReader(m.disk.open(first, { write: false }), { crc: 0, isLast: true });
   const offsets = [0];
   while (reader.next() === 'record') offsets.push(reader.offset);
   return offsets;
@@ -294,7 +294,7 @@ function offsetsIn(files: Readonly<Record<string, Uint8Array>>, wanted: string):
   const m = withSegments(files);
   let crc = 0;
   for (const name of Object.keys(files)) {
-    const reader = new SegmentReader(m.disk.open(`${dir}/${name}`, { write: false }), { crc, isLast: false });
+    const reader = new WalSegmentReader(m.disk.open(`${dir}/${name}`, { write: false }), { crc, isLast: false });
     const offsets = [0];
     while (reader.next() === 'record') offsets.push(reader.offset);
     if (name === wanted) return offsets;

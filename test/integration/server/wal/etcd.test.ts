@@ -8,10 +8,10 @@ import { Record as RecordCodec } from '../../../../src/api/gen/walpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
-import { openRecovered } from '../../../../src/server/snap/recover.ts';
+import { openWalAtNewestSnapshot } from '../../../../src/server/snap/recover.ts';
 import { Snapshotter, encodeSnapshotFile } from '../../../../src/server/snap/snapshotter.ts';
-import { RecordType } from '../../../../src/server/wal/format.ts';
-import { RecordWriter } from '../../../../src/server/wal/record-writer.ts';
+import { WalRecordType } from '../../../../src/server/wal/format.ts';
+import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { WAL, type WalOptions } from '../../../../src/server/wal/wal.ts';
 import { EntryCodec, HardStateCodec } from '../../../../src/api/gen/raftpb.ts';
@@ -62,15 +62,15 @@ function rawRecords(dir: string): { type: number; data: Uint8Array; segment: num
 
 /** Encodes the same records with our writer, a buffer per segment. */
 function reencoded(dir: string): Buffer[] {
-  const segments: RecordWriter[] = [];
+  const segments: WalRecordWriter[] = [];
   let crc = 0;
   for (const { type, data, segment } of rawRecords(dir)) {
-    const writer = (segments[segment] ??= new RecordWriter(1 << 20));
+    const writer = (segments[segment] ??= new WalRecordWriter(1 << 20));
     if (writer.length === 0) writer.crc = crc;
-    if (type === RecordType.crc) writer.crcRecord();
-    else if (type === RecordType.entry) writer.entry(EntryCodec.decode(data));
-    else if (type === RecordType.state) writer.state(HardStateCodec.decode(data));
-    else writer.record(type as RecordType, data);
+    if (type === WalRecordType.crc) writer.crcRecord();
+    else if (type === WalRecordType.entry) writer.entry(EntryCodec.decode(data));
+    else if (type === WalRecordType.state) writer.state(HardStateCodec.decode(data));
+    else writer.record(type as WalRecordType, data);
     crc = writer.crc;
   }
   return segments.map((w) => Buffer.from(w.bytes.subarray(0, w.length)));
@@ -116,7 +116,7 @@ describe('recorded', () => {
   test('recovery goes on from it', async () => {
     cpSync(recorded, join(top, 'recorded'), { recursive: true });
     const snapshotter = new Snapshotter({ disk, dir: join(top, 'recorded/snap'), log: silentLog });
-    const r = openRecovered(optionsFor(join(top, 'recorded/wal')), snapshotter);
+    const r = openWalAtNewestSnapshot(optionsFor(join(top, 'recorded/wal')), snapshotter);
     expect(r.snapshot?.metadata?.index).toBe(11);
     expect(r.entries).toHaveLength(8);
     expect(r.repair).toBeUndefined();

@@ -1,8 +1,8 @@
 // Where the records of a segment end, when much lies behind them.
 import { describe, expect, it } from 'vitest';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
-import { RecordWriter } from '../../../../src/server/wal/record-writer.ts';
-import { SegmentReader } from '../../../../src/server/wal/segment-reader.ts';
+import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
+import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';
 import { scratch } from '../../../support/member.ts';
 import { entry, machine, metadata, putFile } from '../../../unit/server/wal/harness.ts';
 
@@ -11,7 +11,7 @@ const megabyte = 1 << 20;
 /** Reads three records out of a file of `bytes` with something else in it. */
 function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknown {
   const m = machine();
-  const w = new RecordWriter(4096);
+  const w = new WalRecordWriter(4096);
   w.crcRecord();
   w.record(1, metadata);
   w.entry(entry(1));
@@ -19,7 +19,7 @@ function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknow
   content.set(w.bytes.subarray(0, w.length));
   if (at !== undefined) content[at] = 1;
   putFile(m, '/data/segment', content);
-  const reader = new SegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast });
+  const reader = new WalSegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast });
   for (let i = 0; i < 3; i++) if (reader.next() !== 'record') return 'too few';
   expect([reader.count, reader.offset, reader.crc]).toEqual([3, w.length, w.crc]);
   return reader.next();
@@ -39,7 +39,7 @@ it('a record that is longer than its file was torn, unless it says another lengt
     if (n % 8 !== 0) frame[7] = 0x80 + 8 - (n % 8);
     putFile(m, '/data/segment', Buffer.concat([frame, body, Buffer.alloc(100, 1)]));
     try {
-      return new SegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast: true }).next();
+      return new WalSegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast: true }).next();
     } catch (error) {
       return (error as Error).message;
     }
@@ -69,7 +69,7 @@ describe('zeros behind the last record', () => {
     const whole = outcomeOf(4096, undefined);
     expect(whole).toBe('end');
     const m = machine();
-    const w = new RecordWriter(4096);
+    const w = new WalRecordWriter(4096);
     w.crcRecord();
     for (const [rest, isLast, outcome] of [
       [Buffer.alloc(0), false, 'end'],
@@ -77,14 +77,14 @@ describe('zeros behind the last record', () => {
       [Buffer.of(0, 0, 1), true, 'torn'],
     ] as const) {
       putFile(m, '/data/segment', Buffer.concat([w.bytes.subarray(0, w.length), rest]));
-      const reader = new SegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast });
+      const reader = new WalSegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast });
       expect([reader.next(), reader.next()]).toEqual(['record', outcome]);
     }
   });
 });
 
 it('long records behind the first megabyte are checked to their last byte', () => {
-  const w = new RecordWriter(2 * megabyte);
+  const w = new WalRecordWriter(2 * megabyte);
   const ends: number[] = [];
   w.crcRecord();
   for (const bytes of [megabyte, 255, 256, 65_536, 65_537, 200_001]) {
@@ -96,7 +96,7 @@ it('long records behind the first megabyte are checked to their last byte', () =
     const content = Buffer.from(w.bytes.subarray(0, w.length));
     if (changedAt !== undefined) content[changedAt] = 1;
     putFile(m, '/data/segment', content);
-    const reader = new SegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast: false });
+    const reader = new WalSegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast: false });
     const readAll = (): void => {
       while (reader.next() === 'record');
     };
@@ -111,12 +111,12 @@ it.each([undefined, 600, 4096, megabyte + 511, 8 * megabyte + 99])('in a sparse 
   const folder = scratch();
   const file = new RealDisk().open(`${folder.dir}/segment`, { write: true, create: true });
   try {
-    const w = new RecordWriter(4096);
+    const w = new WalRecordWriter(4096);
     w.crcRecord();
     file.truncate(8 * megabyte + 100);
     file.write(w.bytes.subarray(0, w.length), 0);
     if (at !== undefined) file.write(Buffer.of(1), at);
-    const reader = new SegmentReader(file, { crc: 0, isLast: true });
+    const reader = new WalSegmentReader(file, { crc: 0, isLast: true });
     expect([reader.next(), reader.next()]).toEqual(['record', at === undefined ? 'end' : 'torn']);
   } finally {
     file.close();

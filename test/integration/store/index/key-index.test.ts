@@ -4,12 +4,12 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
 import { type BucketName, bucketNames } from '../../../../src/store/backend.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
-import { VersionList, versionsAtOnce } from '../../../../src/store/version-list.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
+import { VersionList, versionBatchMax } from '../../../../src/store/version-list.ts';
 
-function makeIndex(cacheBytes = 1 << 20): { index: KeyIndex; store: PageStore } {
+function makeIndex(cacheBytes = 1 << 20): { index: KeyIndex; store: IndexPageStore } {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
-  const store = PageStore.create({ disk, path: '/index.pages', cacheBytes });
+  const store = IndexPageStore.create({ disk, path: '/index.pages', cacheBytes });
   return { index: new KeyIndex(store, { keys: 0, leases: 0, buckets: 0 }), store };
 }
 const none = Buffer.alloc(0);
@@ -147,7 +147,7 @@ describe('key index', () => {
     for (let i = 0; i < 500; i++) index.append(Buffer.from(`k${String(i).padStart(4, '0')}`), ++main, 0, false, 1, i, 40, 0n);
     const at = main;
     const list = new VersionList();
-    for (const max of [0, 1, 2, 7, versionsAtOnce]) {
+    for (const max of [0, 1, 2, 7, versionBatchMax]) {
       const cursor = index.cursor(all, at);
       const seen: string[] = [];
       for (;;) {

@@ -4,11 +4,11 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { VersionCursor } from '../../../../src/store/backend.ts';
-import { firstVersion, type IndexRoots, KeyIndex, type KeyedVersion } from '../../../../src/store/index/key-index.ts';
-import { pageLayout } from '../../../../src/store/index/page-format.ts';
-import { PageStore, type PageTable } from '../../../../src/store/index/page-store.ts';
-import { verifyPages } from '../../../../src/store/index/verify-pages.ts';
-import { IndexLoad } from '../../../../src/store/revlog/index-load.ts';
+import { firstKeyIndexPosition, type IndexRoots, KeyIndex, type IndexVersionWithKey } from '../../../../src/store/index/key-index.ts';
+import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
+import { IndexPageStore, type IndexPageTable } from '../../../../src/store/index/page-store.ts';
+import { verifyIndexPageOwnership } from '../../../../src/store/index/verify-pages.ts';
+import { IndexBulkLoader } from '../../../../src/store/revlog/index-load.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 
 const path = '/index.pages';
@@ -72,10 +72,10 @@ function goOn(held: Held, random: SeededRandom): void {
   held.next += max;
 }
 
-function compare(index: KeyIndex, store: PageStore, model: Model, lastMain: number, random: SeededRandom): void {
+function compare(index: KeyIndex, store: IndexPageStore, model: Model, lastMain: number, random: SeededRandom): void {
   index.verify();
   store.verify();
-  verifyPages(store, index.roots, []);
+  verifyIndexPageOwnership(store, index.roots, []);
   const leases = new Map<bigint, string[]>();
   const names = [...model.keys()].sort();
   for (const name of names) {
@@ -112,8 +112,8 @@ function compare(index: KeyIndex, store: PageStore, model: Model, lastMain: numb
   }
   for (let lease = 1n; lease <= 3n; lease++) expect(index.leaseKeys(lease).map(nameOf)).toEqual(leases.get(lease) ?? []);
   const mains = { from: lastMain >> 1, to: lastMain - 3 };
-  const found: KeyedVersion[] = [];
-  for (let place: typeof firstVersion | undefined = firstVersion; place !== undefined;)
+  const found: IndexVersionWithKey[] = [];
+  for (let place: typeof firstKeyIndexPosition | undefined = firstKeyIndexPosition; place !== undefined;)
     place = index.versionsOf(mains, place, 1 + (random.u32() % 50), found);
   const wanted = names.flatMap((name) =>
     (model.get(name) ?? []).toReversed().flatMap((v) => (v.main >= mains.from && v.main <= mains.to ? [`${name} ${v.main}`] : [])),
@@ -132,12 +132,12 @@ class Trial {
   readonly random: SeededRandom;
   readonly #disk = new MemoryDisk({ defer: (fn) => fn() });
   readonly #options: TrialOptions;
-  store: PageStore;
+  store: IndexPageStore;
   index: KeyIndex;
   model = new Map<string, readonly ModelVersion[]>();
   main = 1;
   #held: Held[] = [];
-  #durable: { table: PageTable; roots: IndexRoots; model: Model } | undefined;
+  #durable: { table: IndexPageTable; roots: IndexRoots; model: Model } | undefined;
   /** How many key trees there were at most, and whether a merge was seen under way at a checkpoint. */
   runsMax = 1;
   merging = 0;
@@ -147,7 +147,7 @@ class Trial {
   constructor(seed: number, options: TrialOptions) {
     this.random = new SeededRandom(seed);
     this.#options = options;
-    this.store = PageStore.create({ disk: this.#disk, path, cacheBytes: options.cachePages * 4096 });
+    this.store = IndexPageStore.create({ disk: this.#disk, path, cacheBytes: options.cachePages * 4096 });
     this.index = new KeyIndex(this.store, empty, options.runBytes);
   }
 
@@ -238,9 +238,9 @@ class Trial {
 
   /** The process ends, and the next one begins with the last durable checkpoint. */
   #reopen(): void {
-    const durable = this.#durable as { table: PageTable; roots: IndexRoots; model: Model };
+    const durable = this.#durable as { table: IndexPageTable; roots: IndexRoots; model: Model };
     this.store.close();
-    this.store = PageStore.open({ disk: this.#disk, path, cacheBytes: this.#options.cachePages * 4096, table: durable.table });
+    this.store = IndexPageStore.open({ disk: this.#disk, path, cacheBytes: this.#options.cachePages * 4096, table: durable.table });
     this.index = new KeyIndex(this.store, durable.roots, this.#options.runBytes);
     this.model = new Map(durable.model);
     this.#held = [];
@@ -250,11 +250,11 @@ class Trial {
   rebuild(): void {
     const { random, model } = this;
     this.store.close();
-    this.store = PageStore.create({ disk: this.#disk, path, cacheBytes: this.#options.cachePages * 4096 });
+    this.store = IndexPageStore.create({ disk: this.#disk, path, cacheBytes: this.#options.cachePages * 4096 });
     this.index = new KeyIndex(this.store, empty, this.#options.runBytes);
     this.#held = [];
     this.#durable = undefined;
-    const load = new IndexLoad(this.index, { disk: this.#disk, dir: '', batchBytes: 1 + (random.u32() % 20_000) });
+    const load = new IndexBulkLoader(this.index, { disk: this.#disk, dir: '', batchBytes: 1 + (random.u32() % 20_000) });
     const rows = [...model].flatMap(([name, versions]) => versions.map((v) => ({ name, ...v })));
     for (const { name, main, sub, tombstone, lease } of rows.sort((a, b) => a.main - b.main || a.sub - b.sub))
       load.add({ key: bytesOf(name), main, sub, tombstone, segment: 1, offset: main, size: 40, lease, version: 0, createRevision: 0 });
@@ -287,17 +287,17 @@ describe('an index that is much larger than its cache', () => {
     ['is divided when keys come in random order', (i: number) => Math.imul(i, 2654435761) >>> 0, true],
     ['stays whole when they come in order', (i: number) => i, false],
   ] as const)('%s', (_name, keyAt, hasRuns) => {
-    const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 64 * 4096 });
+    const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 64 * 4096 });
     const index = new KeyIndex(store, empty);
     const keys = 140_000;
     for (let i = 1; i <= keys; i++) index.append(Buffer.from(keyAt(i).toString(16).padStart(8, '0')), i, 0, false, 1, i, 40, 0n);
-    expect([index.roots.runs !== undefined, store.layout > pageLayout.plain]).toEqual([hasRuns, hasRuns]);
+    expect([index.roots.runs !== undefined, store.layout > indexPageLayout.plain]).toEqual([hasRuns, hasRuns]);
     expect(index.countLatest(all)).toBe(keys);
   });
 });
 
 it('merges runs often enough that there are few', () => {
-  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
+  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
   const runBytes = 2000;
   const index = new KeyIndex(store, empty, runBytes);
   const keys = 30_000;
@@ -312,7 +312,7 @@ it('merges runs often enough that there are few', () => {
 });
 
 it('the pages that writes change do not grow with the runs that are merged', () => {
-  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 10_000 * 4096 });
+  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 10_000 * 4096 });
   const index = new KeyIndex(store, empty, 40_000);
   let dirtyMax = 0;
   for (let i = 1; i <= 400_000; i++) {
@@ -331,7 +331,7 @@ it('the pages that writes change do not grow with the runs that are merged', () 
 });
 
 it('the filter for a tree of deleted keys has few parts', () => {
-  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
+  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
   const index = new KeyIndex(store, empty, 400_000);
   for (let i = 1; i <= 10_000; i++) {
     const key = Buffer.from((Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0'));
@@ -346,7 +346,7 @@ it('the filter for a tree of deleted keys has few parts', () => {
 
 describe('a cursor that may pause', () => {
   it.each([undefined, 20_000])('passes over many keys in several calls, runs of %s bytes', (runBytes) => {
-    const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 1 << 22 });
+    const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 1 << 22 });
     const index = new KeyIndex(store, empty, runBytes);
     const nameAt = (i: number): string => String(i).padStart(5, '0');
     const old = [3, 2000, 2001, 5000, 7999];
@@ -398,7 +398,7 @@ describe('random versions in runs', () => {
       if (round % 20 === 15) trial.rebuild();
     }
     expect(trial.runsMax).toBeGreaterThan(3);
-    expect(trial.store.layout).toBe(pageLayout.runs);
+    expect(trial.store.layout).toBe(indexPageLayout.runs);
     trial.clear();
   });
 

@@ -3,15 +3,15 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type IndexRoots, KeyIndex } from '../../../../src/store/index/key-index.ts';
-import { pageBytes, pageLayout } from '../../../../src/store/index/page-format.ts';
-import { PageStore, type PageTable } from '../../../../src/store/index/page-store.ts';
+import { indexPageBytes, indexPageLayout } from '../../../../src/store/index/page-format.ts';
+import { IndexPageStore, type IndexPageTable } from '../../../../src/store/index/page-store.ts';
 
 const path = '/index.pages';
 const empty: IndexRoots = { keys: 0, leases: 0, buckets: 0 };
 const all = { key: Buffer.alloc(0), end: Buffer.alloc(0) };
 
-function makeIndex(): { index: KeyIndex; store: PageStore } {
-  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 64 << 20 });
+function makeIndex(): { index: KeyIndex; store: IndexPageStore } {
+  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 64 << 20 });
   return { index: new KeyIndex(store, empty), store };
 }
 
@@ -23,7 +23,7 @@ describe('bytes of the index for each version', () => {
     const first = store.livePages;
     const versions = 3000;
     for (let i = 0; i < versions; i++) index.append(key, i + 3, 0, false, 1, i, 40, i % 2 === 0 ? 7n : 0n);
-    expect(((store.livePages - first) * pageBytes) / versions).toBeLessThan(160);
+    expect(((store.livePages - first) * indexPageBytes) / versions).toBeLessThan(160);
     index.verify();
   });
 
@@ -36,7 +36,7 @@ describe('bytes of the index for each version', () => {
     const first = store.livePages;
     const versions = 5000;
     for (let i = 0; i < versions; i++) index.append(keys[random.u32() % 50]!, ++main, 0, false, 1, main, 40, 0n);
-    expect(((store.livePages - first) * pageBytes) / versions).toBeLessThan(220);
+    expect(((store.livePages - first) * indexPageBytes) / versions).toBeLessThan(220);
     index.verify();
   });
 
@@ -47,7 +47,7 @@ describe('bytes of the index for each version', () => {
       const key = Buffer.from(name.padStart(9000, 'k'));
       for (let i = versions; i > 0; i--) index.load(key, i, 0, false, i === versions, 1, i, 40, 0n);
     }
-    expect((store.livePages * pageBytes) / (2 * versions)).toBeLessThan(160);
+    expect((store.livePages * indexPageBytes) / (2 * versions)).toBeLessThan(160);
     index.verify();
   });
 });
@@ -56,9 +56,9 @@ it('the layout goes up with the first version that shares a long key', () => {
   const { index, store } = makeIndex();
   for (const n of [1, 400, 401, 9000]) index.append(Buffer.alloc(n, 'k'), n + 1, 0, false, 1, 0, 40, 3n);
   for (let i = 0; i < 100; i++) index.append(Buffer.alloc(400, 'k'), 1000 + i, 0, false, 1, 0, 40, 3n);
-  expect(store.layout).toBe(pageLayout.plain);
+  expect(store.layout).toBe(indexPageLayout.plain);
   index.append(Buffer.alloc(401, 'k'), 2000, 0, false, 1, 0, 40, 3n);
-  expect(store.layout).toBe(pageLayout.sharedKeys);
+  expect(store.layout).toBe(indexPageLayout.sharedKeys);
 });
 
 interface ModelVersion {
@@ -68,7 +68,7 @@ interface ModelVersion {
 }
 type Model = Map<string, readonly ModelVersion[]>;
 
-function compare(index: KeyIndex, store: PageStore, model: Model): void {
+function compare(index: KeyIndex, store: IndexPageStore, model: Model): void {
   index.verify();
   store.verify();
   const leases = new Map<bigint, string[]>();
@@ -119,13 +119,13 @@ describe('random versions of keys of 1 to 12,000 bytes, kills in any order, chec
     const runBytes = seed % 2 === 0 ? 3000 : undefined;
     const random = new SeededRandom(seed);
     const disk = new MemoryDisk({ defer: (fn) => fn() });
-    const cacheBytes = 100 * pageBytes;
-    let store = PageStore.create({ disk, path, cacheBytes });
+    const cacheBytes = 100 * indexPageBytes;
+    let store = IndexPageStore.create({ disk, path, cacheBytes });
     let index = new KeyIndex(store, empty, runBytes);
     const names = drawKeys(random);
     let model: Model = new Map();
     let main = 1;
-    let durable: { table: PageTable; roots: IndexRoots; model: Model } | undefined;
+    let durable: { table: IndexPageTable; roots: IndexRoots; model: Model } | undefined;
     const change = (): void => {
       const name = names[random.u32() % (random.u32() % 2 === 0 ? 3 : names.length)]!;
       const key = Buffer.from(name, 'latin1');
@@ -173,7 +173,7 @@ describe('random versions of keys of 1 to 12,000 bytes, kills in any order, chec
       if (store.checkpointing || (durable !== undefined && random.u32() % 4 === 0)) {
         // The process ends here: what the last durable checkpoint refers to is still there.
         store.close();
-        store = PageStore.open({ disk, path, cacheBytes, table: durable!.table });
+        store = IndexPageStore.open({ disk, path, cacheBytes, table: durable!.table });
         index = new KeyIndex(store, durable!.roots, runBytes);
         model = new Map(durable!.model);
       }

@@ -1,8 +1,8 @@
 // A damaged row brings no deleted key back, hides no intact row, and does no harm once it is dead.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
-import { isRow, rowMain } from '../../../../src/store/revlog/format.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
+import { isRowRecordType, rowMainRevision } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle, tombstoneBytes } from '../../../unit/store/revlog/harness.ts';
@@ -48,7 +48,7 @@ class Store {
     const b = Buffer.alloc(file.size());
     file.read(b, 0);
     let at = 0;
-    while (!isRow(b[at + 8] as number) || rowMain(b, at) !== main) at += b.readUInt32LE(at + 4);
+    while (!isRowRecordType(b[at + 8] as number) || rowMainRevision(b, at) !== main) at += b.readUInt32LE(at + 4);
     expect(b.readUInt32LE(at + 4)).toBe(main === 40 ? tombstoneBytesCount : putBytes);
     change(b.subarray(at));
     file.write(b, 0);
@@ -68,7 +68,7 @@ class Store {
     await settle(this.clock, new Promise<void>((resolve) => this.backend.commit(resolve)));
   }
 
-  /** @throws CorruptError, like a snapshot */
+  /** @throws StoreCorruptError, like a snapshot */
   scan(): number[] {
     const scan = this.backend.scan(0, Infinity);
     const mains: number[] = [];
@@ -150,7 +150,7 @@ describe.each([
     store.damage(40, flip(35, 1));
     const backend = store.start();
     backend.kill(keyOf(20), { main: 20, sub: 0 });
-    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(CorruptError);
+    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(StoreCorruptError);
     await store.compact();
     await settle(store.clock, backend.defragment());
     expect(backend.stats.deadBytes).toBe(0);
@@ -162,7 +162,7 @@ describe.each([
     store.damage(20, (b) => void b.fill(0, 0, 4).writeUInt32LE(3 * putBytes, 4));
     const backend = store.start();
     await store.compact();
-    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(CorruptError);
+    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(StoreCorruptError);
     for (const main of left) backend.read(backend.latest(keyOf(main)) as NonNullable<ReturnType<LogBackend['latest']>>);
   });
 });

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { CorruptError, type RowScan, type Version } from '../../../../src/store/backend.ts';
-import { keyValueFields, recordHeader, rowValue } from '../../../../src/store/revlog/format.ts';
+import { StoreCorruptError, type RowScan, type StoredVersion } from '../../../../src/store/backend.ts';
+import { readKeyValueFields, recordHeaderBytes, rowValue } from '../../../../src/store/revlog/format.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
@@ -37,7 +37,7 @@ async function make(): Promise<{
     file.read(b, 0);
     file.close();
     for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-      if (b[at + 8] === 1) places.set(b.readUInt32BE(at + recordHeader + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
+      if (b[at + 8] === 1) places.set(b.readUInt32BE(at + recordHeaderBytes + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
   }
   return { clock, disk, places };
 }
@@ -67,7 +67,7 @@ function write(disk: MemoryDisk, path: string, b: Buffer): void {
 
 /** Of the row whose record begins there. */
 function keyAt(segment: Buffer, offset: number): Buffer {
-  return Buffer.from(keyValueFields(rowValue(segment, offset)).key);
+  return Buffer.from(readKeyValueFields(rowValue(segment, offset)).key);
 }
 
 function mainsOf(scan: RowScan): number[] {
@@ -95,7 +95,7 @@ describe('a damaged row', () => {
       // In the value, in the length, in the type, in the checksum.
       for (const at of [size - 1, 4, 5, 8, 0]) {
         flip(disk, path, offset + at, 1);
-        const errors: CorruptError[] = [];
+        const errors: StoreCorruptError[] = [];
         const found = mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }));
         expect(found, `row ${main}, byte ${at}`).toEqual(all.filter((m) => m !== main));
         expect(errors).toHaveLength(1);
@@ -112,13 +112,13 @@ describe('a damaged row', () => {
     const damaged = [100, 101, 300].map((main) => places.get(main) as { path: string; offset: number; size: number });
     for (const { path, offset, size } of damaged) flip(disk, path, offset + size - 3, 0);
     const backend = open(disk, clock, { verify: false, segmentBytes: 400_000 });
-    expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(CorruptError);
+    expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(StoreCorruptError);
     expect(mainsOf(backend.scan(102, 300))).toEqual(all.filter((m) => m >= 102 && m < 300));
-    const none: CorruptError[] = [];
+    const none: StoreCorruptError[] = [];
     mainsOf(backend.scan(102, 300, { onCorrupt: (error) => none.push(error) }));
     expect(none).toEqual([]);
     const view = backend.view();
-    const errors: CorruptError[] = [];
+    const errors: StoreCorruptError[] = [];
     const rows = view.rows({ lent: true, onCorrupt: (error) => errors.push(error) });
     let measured = 0;
     while (rows.measure?.({ tombstone: false, bytes: 0 }) === true) measured++;
@@ -142,7 +142,7 @@ describe('a damaged row', () => {
       backend.setConsistentIndex(next, 1);
     }
     await settle(clock, backend.defragment()).catch(() => undefined);
-    const errors: CorruptError[] = [];
+    const errors: StoreCorruptError[] = [];
     const left = mainsOf(backend.scan(0, last + 1, { onCorrupt: (error) => errors.push(error) }));
     expect(left).toEqual(all.filter((m) => m % 2 === 1));
     expect(errors, 'a row that died is missed by nobody').toEqual([]);
@@ -169,7 +169,7 @@ it.each(['as it was written', 'in a rewritten segment'])('a damaged row that die
     const b = Buffer.alloc(file.size());
     file.read(b, 0);
     file.close();
-    offset = b.indexOf(Buffer.from('key/20\x10', 'latin1')) - recordHeader - 19;
+    offset = b.indexOf(Buffer.from('key/20\x10', 'latin1')) - recordHeaderBytes - 19;
     size = b.readUInt32LE(offset + 4);
   }
   flip(disk, path, offset + size - 1, 0);
@@ -198,7 +198,7 @@ describe('a log that is read because its index is gone', () => {
       flip(disk, path, offset + size - 1, 0);
     }
     loseIndex(disk);
-    expect(() => open(disk, clock, options)).toThrow(CorruptError);
+    expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
     const backend = open(disk, clock, { ...options, opensDamaged: true });
     expect(backend.damagedAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual(
       damaged.map((main) => [main, `key/${main}`]),
@@ -206,8 +206,8 @@ describe('a log that is read because its index is gone', () => {
     for (const main of all) {
       const version = backend.latest(Buffer.from(`key/${main}`));
       expect(version?.main).toBe(main);
-      if (damaged.includes(main)) expect(() => backend.read(version as Version)).toThrow(CorruptError);
-      else backend.read(version as Version);
+      if (damaged.includes(main)) expect(() => backend.read(version as StoredVersion)).toThrow(StoreCorruptError);
+      else backend.read(version as StoredVersion);
     }
     await settle(clock, backend.close());
   });
@@ -230,7 +230,7 @@ describe('a log that is read because its index is gone', () => {
     places.clear();
     for (const [path, b] of files)
       for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-        if (b[at + 8] === 1) places.set(b.readUInt32BE(at + recordHeader + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
+        if (b[at + 8] === 1) places.set(b.readUInt32BE(at + recordHeaderBytes + 4), { path, offset: at, size: b.readUInt32LE(at + 4) });
     for (let round = 0; round < 25; round++) {
       for (const name of disk.list(dir)) disk.unlink(`${dir}/${name}`);
       for (const [path, b] of files) write(disk, path, b);
@@ -251,8 +251,8 @@ describe('a log that is read because its index is gone', () => {
         const version = backend.visible(key, main);
         if (!isHit) {
           expect(version?.main, `${what}: row ${main}`).toBe(main);
-          backend.read(version as Version);
-        } else if (version?.main === main && !copy.equals(b)) expect(() => backend.read(version), what).toThrow(CorruptError);
+          backend.read(version as StoredVersion);
+        } else if (version?.main === main && !copy.equals(b)) expect(() => backend.read(version), what).toThrow(StoreCorruptError);
       }
       const hit = [...places.values()].some((p) => p.path === path && p.offset < to && p.offset + p.size > from);
       if (hit && !copy.equals(b)) expect(backend.damagedAtOpen.length, what).toBeGreaterThan(0);
@@ -297,7 +297,7 @@ describe('a damaged place that held other things than rows', () => {
     const { clock, disk, path, find } = await with100Leases();
     flip(disk, path, find(entry) + 2, 0);
     loseIndex(disk);
-    expect(() => open(disk, clock, options)).toThrow(CorruptError);
+    expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
     const backend = open(disk, clock, { ...options, opensDamaged: true });
     expect(backend.entries('lease').length + backend.entries('auth').length).toBe(99);
     expect(backend.get(bucket, Buffer.from(entry))).toBeUndefined();
@@ -311,7 +311,7 @@ describe('a damaged place that held other things than rows', () => {
     const commit = read(disk, path).lastIndexOf('TSCOMMIT');
     expect(commit).toBeGreaterThan(find('entry99.'));
     flip(disk, path, commit + 30, 1);
-    expect(() => open(disk, clock, options)).toThrow(CorruptError);
+    expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
     const backend = open(disk, clock, { ...options, opensDamaged: true });
     expect(backend.consistentIndex).toBeGreaterThanOrEqual(90);
     expect(backend.entries('lease').length).toBe(backend.consistentIndex - 1);
@@ -335,11 +335,11 @@ describe('a bad sector', () => {
     });
     expect(lost).toContain(50);
     for (const main of all) {
-      const version = backend.latest(Buffer.from(`key/${main}`)) as Version;
-      if (lost.includes(main)) expect(() => backend.read(version)).toThrow(CorruptError);
+      const version = backend.latest(Buffer.from(`key/${main}`)) as StoredVersion;
+      if (lost.includes(main)) expect(() => backend.read(version)).toThrow(StoreCorruptError);
       else expect(backend.read(version).length).toBeGreaterThan(0);
     }
-    const errors: CorruptError[] = [];
+    const errors: StoreCorruptError[] = [];
     expect(mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }))).toEqual(all.filter((m) => !lost.includes(m)));
     expect(errors.length).toBeGreaterThan(0);
     backend.abandon();
@@ -393,7 +393,7 @@ it('a damaged length of a key does not make a new key of what follows the row', 
   const { clock, disk, places } = await make();
   // The value of this row has one byte.
   const { path, offset } = places.get(73) as { path: string; offset: number };
-  flip(disk, path, offset + recordHeader + 17 + 1, 6);
+  flip(disk, path, offset + recordHeaderBytes + 17 + 1, 6);
   // The checksum would tell a single wrong byte.
   flip(disk, path, offset, 0);
   disk.unlink(`${dir}/index.ckpt`);

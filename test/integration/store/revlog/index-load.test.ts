@@ -3,19 +3,19 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
-import { IndexLoad } from '../../../../src/store/revlog/index-load.ts';
-import type { IndexEntry } from '../../../../src/store/revlog/row-batch.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
+import { IndexBulkLoader } from '../../../../src/store/revlog/index-load.ts';
+import type { KeyIndexEntry } from '../../../../src/store/revlog/row-batch.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
 const clock = { defer: (fn: () => void): void => fn() };
 
 function makeIndex(): KeyIndex {
-  const store = PageStore.create({ disk: new MemoryDisk(clock), path: '/index.pages', cacheBytes: 64 * 4096 });
+  const store = IndexPageStore.create({ disk: new MemoryDisk(clock), path: '/index.pages', cacheBytes: 64 * 4096 });
   return new KeyIndex(store, { keys: 0, leases: 0, buckets: 0 });
 }
 
-function append(index: KeyIndex, row: IndexEntry): void {
+function append(index: KeyIndex, row: KeyIndexEntry): void {
   const { key, main, sub, tombstone, segment, offset, size, lease, version, createRevision } = row;
   index.append(key, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
 }
@@ -42,9 +42,9 @@ const shapes = {
 } satisfies Record<string, (n: number, i: number, random: SeededRandom) => Buffer>;
 
 /** 1,500 rows in the order of revisions. */
-function makeRows(shape: keyof typeof shapes, seed: number): IndexEntry[] {
+function makeRows(shape: keyof typeof shapes, seed: number): KeyIndexEntry[] {
   const random = new SeededRandom(seed);
-  const rows: IndexEntry[] = [];
+  const rows: KeyIndexEntry[] = [];
   let main = 1;
   for (let i = 0; i < 1500; i++) {
     const n = random.u32();
@@ -66,7 +66,7 @@ describe('index load', () => {
       it(`parts of ${batchBytes ?? 'the usual'} bytes, keys: ${shape}`, () => {
         const disk = new MemoryDisk(clock);
         const [one, many] = [makeIndex(), makeIndex()];
-        const load = new IndexLoad(many, { disk, dir: '', ...(batchBytes === undefined ? {} : { batchBytes }) });
+        const load = new IndexBulkLoader(many, { disk, dir: '', ...(batchBytes === undefined ? {} : { batchBytes }) });
         const rows = makeRows(shape, batchBytes ?? 2);
         for (const row of rows) {
           const key = Buffer.from(row.key);
@@ -88,7 +88,7 @@ describe('index load', () => {
     const [some, all] = [makeIndex(), makeIndex()];
     const rows = makeRows('any bytes', 5);
     const isDead = (main: number): boolean => main % 3 !== 0;
-    const load = new IndexLoad(some, { disk: new MemoryDisk(clock), dir: '', ...(batchBytes === undefined ? {} : { batchBytes }) });
+    const load = new IndexBulkLoader(some, { disk: new MemoryDisk(clock), dir: '', ...(batchBytes === undefined ? {} : { batchBytes }) });
     const left: number[] = [];
     for (const row of rows) {
       load.add(row);
@@ -104,7 +104,7 @@ describe('index load', () => {
     let refused = 0;
     disk.fault = (op, path) => (op === 'write' && path.endsWith('.tmp') && refused++ % 2 === 0 ? 'ENOSPC' : undefined);
     const [one, many] = [makeIndex(), makeIndex()];
-    const load = new IndexLoad(many, { disk, dir: '', batchBytes: 9000 });
+    const load = new IndexBulkLoader(many, { disk, dir: '', batchBytes: 9000 });
     for (const row of makeRows('any bytes', 3)) {
       load.add(row);
       append(one, row);
@@ -117,7 +117,7 @@ describe('index load', () => {
 
   it('does not take a temporary file for right that has changed', () => {
     const disk = new MemoryDisk(clock);
-    const load = new IndexLoad(makeIndex(), { disk, dir: '', batchBytes: 9000 });
+    const load = new IndexBulkLoader(makeIndex(), { disk, dir: '', batchBytes: 9000 });
     for (const row of makeRows('ascending', 3)) load.add(row);
     const file = disk.open(`/${disk.list('/')[0] as string}`, { write: true });
     file.write(Buffer.from([99]), 60);

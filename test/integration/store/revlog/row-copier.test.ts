@@ -3,18 +3,18 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { encodeRow, recordHeader, rowRecordBytes, rowValue } from '../../../../src/store/revlog/format.ts';
-import { copierInputBytes, RowCopier } from '../../../../src/store/revlog/row-copier.ts';
-import { RowGather } from '../../../../src/store/row-gather.ts';
+import { encodeRowRecord, recordHeaderBytes, rowRecordBytes, rowValue } from '../../../../src/store/revlog/format.ts';
+import { rowCopierInputBytes, WasmRowCopier } from '../../../../src/store/revlog/row-copier.ts';
+import { RangeRowCollector } from '../../../../src/store/row-gather.ts';
 
 const top = join(import.meta.dirname, '../../../..');
 const random = new SeededRandom(7);
-const copier = RowCopier.make() as RowCopier;
+const copier = WasmRowCopier.make() as WasmRowCopier;
 
 /** Puts a record into the copier's input. @returns its bytes */
 function enter(at: number, main: number, tombstone: boolean, kv: Uint8Array): number {
   const size = rowRecordBytes(tombstone, kv.length);
-  encodeRow(copier.input, at, size, main, 3, tombstone, kv);
+  encodeRowRecord(copier.input, at, size, main, 3, tombstone, kv);
   return size;
 }
 
@@ -23,14 +23,14 @@ it('the module is made from its text', () => {
 });
 
 it('copies rows of every length from every offset', () => {
-  const expected = new RowGather();
-  const copied = new RowGather();
-  const lengths = [...Array.from({ length: 300 }, (_, i) => i), 16_383, 16_384, 60_000, copierInputBytes - recordHeader - 20];
+  const expected = new RangeRowCollector();
+  const copied = new RangeRowCollector();
+  const lengths = [...Array.from({ length: 300 }, (_, i) => i), 16_383, 16_384, 60_000, rowCopierInputBytes - recordHeaderBytes - 20];
   for (const [i, length] of lengths.entries()) {
     const kv = Buffer.from(Array.from({ length }, () => random.u32() & 255));
     const main = random.u32() % 2 === 0 ? i + 1 : 2 ** 47 + random.u32();
     const tombstone = i % 5 === 4;
-    const at = Math.min(i % 67, copierInputBytes - rowRecordBytes(tombstone, length));
+    const at = Math.min(i % 67, rowCopierInputBytes - rowRecordBytes(tombstone, length));
     const size = enter(at, main, tombstone, kv);
     const value = rowValue(copier.input, at);
     expect(Buffer.compare(value, kv)).toBe(0);
@@ -45,7 +45,7 @@ it('copies rows of every length from every offset', () => {
 });
 
 it('refuses a record with any flipped bit, of another revision or of another length', () => {
-  const into = new RowGather();
+  const into = new RangeRowCollector();
   const kv = Buffer.from('0123456789abcdefghijklmnopqrstuvwxyz');
   const size = enter(100, 70_000_000_001, false, kv);
   for (let bit = 0; bit < size * 8; bit++) {

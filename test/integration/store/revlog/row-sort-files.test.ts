@@ -1,7 +1,7 @@
 // A large log gives hundreds of sorted files, and file descriptors are limited.
 import { expect, it, vi } from 'vitest';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
-import { RowSort } from '../../../../src/store/revlog/row-sort.ts';
+import { IndexEntrySorter } from '../../../../src/store/revlog/row-sort.ts';
 import { scratch } from '../../../support/member.ts';
 
 const place = scratch();
@@ -9,7 +9,7 @@ const place = scratch();
 it('closes the files that it hands over, and leaves them on the disk', () => {
   const disk = new RealDisk();
   const open = vi.spyOn(disk, 'open');
-  const sort = new RowSort({ disk, dir: place.dir, batchBytes: 1000 });
+  const sort = new IndexEntrySorter({ disk, dir: place.dir, batchBytes: 1000 });
   const row = { sub: 0, tombstone: false, segment: 1, offset: 0, size: 9, lease: 0n, version: 1, createRevision: 1 };
   for (let main = 1; main <= 100; main++) sort.add({ ...row, key: Buffer.from(`key${main}`), main });
   const files = sort.toFiles();

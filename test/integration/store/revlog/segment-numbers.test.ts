@@ -1,8 +1,8 @@
 // Segments are numbered for the life of a store. However many there were, each row is read from where it lies.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { encodeHeader, segmentName } from '../../../../src/store/revlog/format.ts';
-import { LogFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';
+import { encodeSegmentHeader, formatSegmentName } from '../../../../src/store/revlog/format.ts';
+import { LogSegmentFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 import { kvBytes, open, settle } from '../../../unit/store/revlog/harness.ts';
@@ -19,16 +19,16 @@ function storeThatBeginsAt(first: number, clock: FakeClock): MemoryDisk {
   disk.mkdir(dir, 0o700);
   const none = { segment: 0, offset: 0 };
   const old = { first: 1, last: first - 1, generation: 1, before: none, commitsBefore: 0, deadAsOf: { segment: first, offset: 0 } };
-  const file = LogFile.create(disk, dir, old);
-  const head = encodeHeader(old);
+  const file = LogSegmentFile.create(disk, dir, old);
+  const head = encodeSegmentHeader(old);
   file.file.write(head, 0);
   file.end = head.length;
   file.setDirectory(new RowDirectory());
   file.file.write(file.finish([]), file.end);
   file.file.close();
   const tail = { ...old, first, last: first, generation: 0, before: { segment: first - 1, offset: head.length }, deadAsOf: none };
-  const t = disk.open(`${dir}/${segmentName(first, first, 0)}`, { write: true, create: true });
-  t.write(encodeHeader(tail), 0);
+  const t = disk.open(`${dir}/${formatSegmentName(first, first, 0)}`, { write: true, create: true });
+  t.write(encodeSegmentHeader(tail), 0);
   t.close();
   return disk;
 }

@@ -1,7 +1,7 @@
 // Requests that auth has a say in, made by chance and sent to several servers alike; what they answer as text that can be compared.
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { RpcError } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { SeededRandom } from '../../../../src/base/random.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 
@@ -75,7 +75,7 @@ export class Steps {
     add('UserGrantRole', { user: 'u1', role: 'r1' });
     add('UserGrantRole', { user: 'u2', role: 'r2' });
     for (const ID of leases) add('LeaseGrant', { ID, TTL: 6000 });
-    for (const k of ['a', 'b', 'c', 'd']) add('Put', { key: b(k), value: utf8(k), lease: k === 'd' ? 1001n : 0n });
+    for (const k of ['a', 'b', 'c', 'd']) add('Put', { key: b(k), value: utf8Bytes(k), lease: k === 'd' ? 1001n : 0n });
     add('AuthEnable', {});
     for (const name of ['root', 'u1', 'u2']) add('Authenticate', { name, password: 'secret-1' });
     return all;
@@ -145,7 +145,7 @@ export class Steps {
 
   #put = (): object => ({
     key: this.#key(),
-    value: utf8(String(this.#r.u32() % 10)),
+    value: utf8Bytes(String(this.#r.u32() % 10)),
     lease: this.#lease(),
     prevKv: this.#chance(0.3),
     ...(this.#chance(0.05) ? { value: b(''), ignoreValue: true } : {}),

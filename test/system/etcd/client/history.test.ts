@@ -1,7 +1,7 @@
 // The commands that read history, against real etcd releases.
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.ts';
-import { etcdRevisionsMax, keyHistory } from '../../../../src/client/key-history.ts';
+import { etcdHistoryRevisionsMax, readKeyHistory } from '../../../../src/client/key-history.ts';
 import { command, type Ran, reference, run } from '../../../support/member.ts';
 import { releases, startRelease } from './releases.ts';
 
@@ -19,7 +19,7 @@ for (const release of releases)
     await putOften(client, 'job', 2100);
     await client.delete('job');
     await client.put('other', '');
-    const read = async (key: string): Promise<number> => (await keyHistory(client, Buffer.from(key), { timeoutMs: 30_000 })).changes.length;
+    const read = async (key: string): Promise<number> => (await readKeyHistory(client, Buffer.from(key), { timeoutMs: 30_000 })).changes.length;
     expect(await Promise.all([read('job'), read('never')])).toEqual([2101, 0]);
   });
 
@@ -28,7 +28,7 @@ it.skipIf(reference('etcd') === undefined)('a long history is read from etcd onl
   onTestFinished(cluster.remove);
   const client = connect({ endpoints: cluster.endpoints });
   onTestFinished(() => client.close());
-  const changes = etcdRevisionsMax + 100;
+  const changes = etcdHistoryRevisionsMax + 100;
   await putOften(client, 'k', changes);
   const [file = '', ...words] = command;
   const tsetcd = (...args: string[]): Promise<Ran> => run(file, [...words, `--endpoints=${cluster.endpoints.join()}`, ...args]);
@@ -41,7 +41,7 @@ it.skipIf(reference('etcd') === undefined)('a long history is read from etcd onl
     [2, true],
     [2 * changes, false],
   ]);
-  expect([history.stdout.split('\n').length - 1, history.stderr.includes('--limit')]).toEqual([etcdRevisionsMax, true]);
+  expect([history.stdout.split('\n').length - 1, history.stderr.includes('--limit')]).toEqual([etcdHistoryRevisionsMax, true]);
   await client.compact(changes - 9);
   expect(await du()).toEqual([2 * 11, false]);
 });

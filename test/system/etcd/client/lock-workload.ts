@@ -1,6 +1,6 @@
 /** Sessions that compete for a lock and an election while somebody deletes and restores their keys. */
 import { type Client, compare, Election, LeaseExpiredError, Mutex, op, Session } from '../../../../src/client/index.ts';
-import { isOutage } from '../../../../src/client/outage.ts';
+import { isClusterOutageError } from '../../../../src/client/outage.ts';
 import { sleep } from '../../../support/wait.mjs';
 
 const timeoutMs = 1000;
@@ -30,7 +30,7 @@ export class LockWorkload {
   async #repeat(action: () => Promise<void>): Promise<void> {
     while (!this.#stop.signal.aborted) {
       await action().catch((error: unknown) => {
-        const isExpected = this.#stop.signal.aborted || isOutage(error) || error instanceof LeaseExpiredError;
+        const isExpected = this.#stop.signal.aborted || isClusterOutageError(error) || error instanceof LeaseExpiredError;
         if (!isExpected && !String(error).includes('election: not leader')) this.violations.push(String(error));
       });
       await sleep(this.#random() * 100);

@@ -1,7 +1,7 @@
 /** Random writes whose history is known without a watch, and watches that are compared with it. */
 import { expect } from 'vitest';
 import { type Client, compare, op, WatchCanceledError, type Watcher } from '../../../../src/client/index.ts';
-import { isOutage } from '../../../../src/client/outage.ts';
+import { isClusterOutageError } from '../../../../src/client/outage.ts';
 import { until } from '../../../support/wait.mjs';
 
 const keys = Array.from({ length: 100 }, (_, i) => `k/${String(i).padStart(2, '0')}`);
@@ -48,7 +48,7 @@ export class Writer {
           .commit({ timeoutMs: 1000 });
         return succeeded ? header.revision : responses[0]?.responseRange?.kvs[0]?.modRevision;
       } catch (error) {
-        if (isOutage(error)) return undefined;
+        if (isClusterOutageError(error)) return undefined;
         throw error;
       }
     });

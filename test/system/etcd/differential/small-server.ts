@@ -1,10 +1,10 @@
 // `tsetcd server` whose store is cut small, so that a short run goes through many segments, rewrites, checkpoints and merges of key trees. Bundled by
 // `small-program.mjs`.
 import { runServer } from '../../../../src/commands/server/run.ts';
-import { storeDefaults } from '../../../../src/server/mvcc/store.ts';
+import { mvccStoreDefaults } from '../../../../src/server/mvcc/store.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
 
 Object.assign(defaultBackendOptions, { segmentBytes: 16 * 1024, cacheBytes: 512 * 1024, checkpointBytes: 8 * 1024, indexRunBytes: 2000 });
 // Compactions read only what was written since the last one, as those of a large store.
-storeDefaults.hashedKeysMax = -1;
+mvccStoreDefaults.hashedKeysMax = -1;
 await runServer('tsetcd server', process.argv.slice(2));

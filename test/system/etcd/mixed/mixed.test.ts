@@ -1,7 +1,7 @@
 // Members of tsetcd and of a real etcd in one cluster: how a user moves from one to the other, one member at a time.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { op, rpc } from '../../../../src/client/index.ts';
-import { writtenAt } from '../../../../src/client/written.ts';
+import { fetchRevisionTimesAndUsers } from '../../../../src/client/written.ts';
 import { type Kind, ProcessCluster } from '../../../support/cluster.ts';
 import { type MemberProcess, reference } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -125,7 +125,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     for (const m of cluster.members) revisions.push((await cluster.client(m).put('timed', String(m.options.kind))).header?.revision ?? 0);
     await cluster.converged();
     for (const m of cluster.members) {
-      const written = await writtenAt(cluster.client(m), Buffer.from('timed'), revisions, { timeoutMs: 5000 });
+      const written = await fetchRevisionTimesAndUsers(cluster.client(m), Buffer.from('timed'), revisions, { timeoutMs: 5000 });
       expect([...written.keys()]).toEqual(m.options.kind === 'etcd' ? [] : revisions);
     }
   }, 60_000);

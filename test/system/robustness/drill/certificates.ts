@@ -1,22 +1,22 @@
 /** The certificates of a drill's cluster, made without openssl: a process for each would take longer than the drill. */
-import { type Issued, issueCertificate, makeAuthority, type Purpose } from '../../../../src/commands/cert/certificates.ts';
+import { type IssuedCertificate, issueCertificate, createCa, type CertificatePurpose } from '../../../../src/commands/cert/certificates.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 
 export interface Certificates {
   readonly caFile: string;
-  readonly member: Issued;
+  readonly member: IssuedCertificate;
   /** What members show each other. */
-  readonly peer: Issued;
-  readonly client: Issued;
+  readonly peer: IssuedCertificate;
+  readonly client: IssuedCertificate;
 }
 
 /** @param peersEndSoon  those for other members end tomorrow, and all others in a year */
 export async function makeCertificates(dir: string, peersEndSoon: boolean): Promise<Certificates> {
   const nowMs = Date.now();
   const longAgoMs = nowMs - 300 * dayMs;
-  const authority = await makeAuthority(dir, { name: 'drill', days: 3650, nowMs: longAgoMs, force: false });
-  const issue = (name: string, purpose: Purpose, more = {}): Promise<Issued> => {
+  const authority = await createCa(dir, { name: 'drill', days: 3650, nowMs: longAgoMs, force: false });
+  const issue = (name: string, purpose: CertificatePurpose, more = {}): Promise<IssuedCertificate> => {
     const hosts = purpose === 'client' ? [] : ['127.0.0.1'];
     return issueCertificate(dir, { name, purpose, commonName: name, hosts, days: 365, nowMs, force: false, ...more });
   };

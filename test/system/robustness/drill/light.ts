@@ -1,6 +1,6 @@
 /** Parts of a member that start no thread of their own: a drill starts several members a second, and has no use for their speed. */
 import type { DiskThread } from '../../../../src/base/disk.ts';
-import { answerPasswordJob } from '../../../../src/host/password-jobs.ts';
+import { runPasswordJob } from '../../../../src/host/password-jobs.ts';
 import { RealDisk } from '../../../../src/host/real-disk.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
 
@@ -18,11 +18,11 @@ export class LightDisk extends RealDisk {
 /** For passwords of the lowest cost, which take a millisecond or two. */
 export const lightHasher: PasswordHasher = {
   hash(password, cost, done) {
-    const { failure, hash } = answerPasswordJob({ id: 0, kind: 'hash', password, cost });
+    const { failure, hash } = runPasswordJob({ id: 0, kind: 'hash', password, cost });
     setImmediate(done, failure, hash);
   },
   compare(password, hash, done) {
-    const { failure, matches } = answerPasswordJob({ id: 0, kind: 'compare', password, hash });
+    const { failure, matches } = runPasswordJob({ id: 0, kind: 'compare', password, hash });
     setImmediate(done, failure, matches);
   },
   close: () => undefined,

@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { Auth } from '../../../../src/api/gen/methods.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { becomeVoter, joinCluster } from '../../../../src/commands/server/join.ts';
+import { requestPromotionToVoter, joinCluster } from '../../../../src/commands/server/join.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { RealRandom } from '../../../../src/host/real-random.ts';
-import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
-import { parseTokenOptions } from '../../../../src/server/auth/token-options.ts';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
+import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
+import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { tlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
+import { loadTlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
 import { freePorts } from '../../../support/member.ts';
 import { PeerNet } from '../../../support/peer-net.ts';
 import { sleep } from '../../../support/wait.mjs';
@@ -195,7 +195,7 @@ export class Stage {
 
   #config(seat: Seat, more: readonly string[]): ServerConfig {
     const argv = this.#flags(seat, more);
-    return buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
+    return buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
   }
 
   async start(seat: Seat, more: readonly string[] = []): Promise<void> {
@@ -245,7 +245,7 @@ export class Stage {
       disk: new LightDisk(),
       log,
       hasher: lightHasher,
-      tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 3_600_000, readFile: noFiles }),
+      tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 3_600_000, readFile: noFiles }),
       runtime: { name: 'drill', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
       listen: true,
       onBuilt: (made) => {
@@ -283,7 +283,7 @@ export class Stage {
     const options = { config: { ...config, join: config.join }, log: silentLog, env: { TSETCD_JOIN_PASSWORD: rootPassword } };
     seat.program = 'tsetcd';
     const server = await this.#run(seat, await joinCluster(options));
-    becomeVoter(server, silentLog);
+    requestPromotionToVoter(server, silentLog);
     return server;
   }
 
@@ -324,7 +324,7 @@ export class Stage {
     const tls =
       files === undefined
         ? undefined
-        : tlsFromFiles({ caFile: files.caFile, certFile: files.client.certFile, keyFile: files.client.keyFile });
+        : loadTlsFromFiles({ caFile: files.caFile, certFile: files.client.certFile, keyFile: files.client.keyFile });
     return new Client({ endpoints: seats.map((s) => s.clientUrl), requestTimeoutMs: 20_000, connect: connectHttp2, tls, ...login });
   }
 

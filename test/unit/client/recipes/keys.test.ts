@@ -1,10 +1,10 @@
 // What recipes wait for: the first of several changes behind the revision at which they have looked.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { WatchCanceledError } from '../../../../src/client/errors.ts';
-import { type Change, changed, pauseBetweenTries } from '../../../../src/client/recipes/keys.ts';
+import { type KeyEventFilter, waitForKeyEvent, backOffAfterConflict } from '../../../../src/client/recipes/keys.ts';
 import { ScriptLayer } from '../script-layer.ts';
 
 let script: ScriptLayer<WatchRequest, WatchResponse>;
@@ -20,18 +20,18 @@ afterEach(() => {
 });
 
 describe('a change', () => {
-  const changes: Change[] = [
+  const changes: KeyEventFilter[] = [
     { key: Buffer.from('a'), type: 'put' },
     { key: Buffer.from('b'), prefix: true, type: 'delete' },
   ];
-  const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+  const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
   let abort: AbortController;
   /** How the wait ended. */
   let outcome: unknown;
   beforeEach(async () => {
     abort = new AbortController();
     outcome = 'waits';
-    changed(new Client(script.layer), changes, 7, { signal: abort.signal }).then(
+    waitForKeyEvent(new Client(script.layer), changes, 7, { signal: abort.signal }).then(
       () => (outcome = 'over'),
       (error: unknown) => (outcome = error),
     );
@@ -74,7 +74,7 @@ describe('a change', () => {
 
 it('who has given up before is told why, and nothing is asked', async () => {
   const why = new Error('enough');
-  await expect(changed(new Client(script.layer), [], 7, { signal: AbortSignal.abort(why) })).rejects.toBe(why);
+  await expect(waitForKeyEvent(new Client(script.layer), [], 7, { signal: AbortSignal.abort(why) })).rejects.toBe(why);
   expect(script.asked).toEqual([]);
 });
 
@@ -87,7 +87,7 @@ it.each([
 ])('after try %i the pause is %i ms at most', async (attempt, ms) => {
   vi.spyOn(Math, 'random').mockReturnValue(1);
   let over = false;
-  void pauseBetweenTries(attempt).then(() => (over = true));
+  void backOffAfterConflict(attempt).then(() => (over = true));
   await vi.advanceTimersByTimeAsync(ms - 1);
   expect(over).toBe(false);
   await vi.advanceTimersByTimeAsync(1);

@@ -1,7 +1,7 @@
 // A subscriber's position: where it begins, what is written when a message is dealt with, and where it goes on after a compaction.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { type Message, Topic } from '../../../../src/client/index.ts';
 import { ScriptLayer } from '../script-layer.ts';
@@ -12,7 +12,7 @@ let news: AsyncGenerator<Message, void, void>;
 let first: Promise<IteratorResult<Message, void>>;
 
 const b = (text: string): Buffer => Buffer.from(text);
-const answer = (message: Init<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const published = (...revisions: number[]): void =>
   answer({
     header: { revision: revisions.at(-1) },

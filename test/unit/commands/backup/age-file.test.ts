@@ -3,9 +3,9 @@ import { armor, Decrypter, generateHybridIdentity, generateIdentity, identityToR
 import { randomBytes } from 'node:crypto';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { DiskFile } from '../../../../src/base/disk.ts';
-import { AgeEncryption, isAge, openAge } from '../../../../src/commands/backup/age-file.ts';
-import { KeyRing } from '../../../../src/commands/backup/key-ring.ts';
-import { BackupKey } from '../../../../src/commands/backup/sealed-file.ts';
+import { AgeEncryption, isAgeFile, openAgeFile } from '../../../../src/commands/backup/age-file.ts';
+import { DecryptionKeyRing } from '../../../../src/commands/backup/key-ring.ts';
+import { BackupSecretKey } from '../../../../src/commands/backup/sealed-file.ts';
 import { fileOf } from '../../../support/bytes-file.ts';
 
 const chunk = 65536;
@@ -42,9 +42,9 @@ it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
   async (size) => {
     const text = randomBytes(size);
     const bytes = await encrypted(text);
-    expect(isAge(fileOf(bytes))).toBe(true);
+    expect(isAgeFile(fileOf(bytes))).toBe(true);
     for (const one of [identity, other]) {
-      expect(whole(await openAge(fileOf(bytes), { identities: [one], passphrase: undefined })).equals(text)).toBe(true);
+      expect(whole(await openAgeFile(fileOf(bytes), { identities: [one], passphrase: undefined })).equals(text)).toBe(true);
       const decrypter = new Decrypter();
       decrypter.addIdentity(one);
       expect(Buffer.from(await decrypter.decrypt(bytes)).equals(text)).toBe(true);
@@ -54,12 +54,12 @@ it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
 
 it('a passphrase does as well', async () => {
   const bytes = await encrypted(Buffer.from('text'), new AgeEncryption({ passphrase: 'correct horse', workFactor: 10 }));
-  expect(whole(await openAge(fileOf(bytes), { identities: [], passphrase: 'correct horse' })).toString()).toBe('text');
+  expect(whole(await openAgeFile(fileOf(bytes), { identities: [], passphrase: 'correct horse' })).toString()).toBe('text');
   for (const wrong of [
     { identities: [identity], passphrase: undefined },
     { identities: [], passphrase: 'battery staple' },
   ])
-    await expect(openAge(fileOf(bytes), wrong)).rejects.toThrow('cannot be opened');
+    await expect(openAgeFile(fileOf(bytes), wrong)).rejects.toThrow('cannot be opened');
   const decrypter = new Decrypter();
   decrypter.addPassphrase('correct horse');
   expect(await decrypter.decrypt(bytes, 'text')).toBe('text');
@@ -70,13 +70,13 @@ it('any number of recipients leaves an entry that can be read', async () => {
   const recipient = await identityToRecipient(secret);
   const seal = await new AgeEncryption({ recipients: Array.from({ length: 17 }, () => recipient) }).begin();
   expect(seal.note).toEqual({ keyId: 'age' });
-  const ring = await KeyRing.of({ key: undefined, identities: [secret], passphrase: undefined, allowUnencrypted: false });
+  const ring = await DecryptionKeyRing.of({ key: undefined, identities: [secret], passphrase: undefined, allowUnencrypted: false });
   expect(() => ring.check({ name: 'x.db', ...seal.note })).not.toThrow();
 });
 
 it('the text form is told from what is not encrypted', () => {
   const text = armor.encode(Buffer.from('age-encryption.org/v1\n'));
-  expect(() => isAge(fileOf(Buffer.from(text)))).toThrow('is in the text form of age (--armor)');
+  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow('is in the text form of age (--armor)');
 });
 
 it('what was changed, cut off or exchanged is refused', async () => {
@@ -98,7 +98,7 @@ it('what was changed, cut off or exchanged is refused', async () => {
     'without the header’s end': bytes.subarray(0, 60),
   };
   for (const [what, b] of Object.entries(wrong))
-    await expect(openAge(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole), what).rejects.toThrow(
+    await expect(openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole), what).rejects.toThrow(
       /altered, damaged or cut short|cannot be opened|header has no end/,
     );
 });
@@ -110,7 +110,7 @@ describe('keys', () => {
   it('are looked at before a backup is fetched', async () => {
     const recipients = [await identityToRecipient(identity)];
     const why = async (entry: object, options: object): Promise<string> => {
-      const ring = await KeyRing.of({ ...none, ...options });
+      const ring = await DecryptionKeyRing.of({ ...none, ...options });
       try {
         ring.check({ name, ...entry });
         return 'fits';
@@ -118,7 +118,7 @@ describe('keys', () => {
         return (error as Error).message;
       }
     };
-    const key = new BackupKey(Buffer.alloc(32, 1));
+    const key = new BackupSecretKey(Buffer.alloc(32, 1));
     const age = { keyId: 'age', recipients };
     expect(await why(age, { identities: [other, identity] })).toBe('fits');
     expect(await why(age, { identities: [other] })).toMatch(
@@ -140,9 +140,9 @@ describe('keys', () => {
   it('that are none are refused', async () => {
     expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow('"age1x" is no public key of age');
     expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow('is no public key of age');
-    await expect(KeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow('this is no identity of age');
+    await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow('this is no identity of age');
     for (const one of ['AGE-PLUGIN-YUBIKEY-1', '-----BEGIN OPENSSH PRIVATE KEY-----'])
-      await expect(KeyRing.of({ ...none, identities: [one] })).rejects.toThrow('keys of SSH and of plugins');
+      await expect(DecryptionKeyRing.of({ ...none, identities: [one] })).rejects.toThrow('keys of SSH and of plugins');
   });
 
   it('that are secret are not told to anybody', () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { describeFreshness, judgeFreshness } from '../../../../src/commands/backup/freshness.ts';
+import { describeBackupFreshness, assessBackupFreshness } from '../../../../src/commands/backup/freshness.ts';
 
 const nowMs = 1_000_000;
 const backup = (ageMs: number): { timeMs: number; revision: number } => ({ timeMs: nowMs - ageMs, revision: 1 });
@@ -19,5 +19,5 @@ it.each([
   ['an old backup and one from the future', [backup(-500), backup(900)], [], false],
   ['only a backup from the future', [backup(-500)], [], false],
 ])('%s', (_, entries, spans, isOk) => {
-  expect(describeFreshness(judgeFreshness(entries, spans, nowMs), { nowMs, ageMsMax: 100 }).isOk).toBe(isOk);
+  expect(describeBackupFreshness(assessBackupFreshness(entries, spans, nowMs), { nowMs, ageMsMax: 100 }).isOk).toBe(isOk);
 });

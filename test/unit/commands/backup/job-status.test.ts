@@ -1,15 +1,15 @@
 import { expect, it } from 'vitest';
-import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
-import { JobStatus } from '../../../../src/commands/backup/job-status.ts';
+import type { Manifest } from '../../../../src/commands/backup/catalogue.ts';
+import { BackupJobStatus } from '../../../../src/commands/backup/job-status.ts';
 
 const minute = 60_000;
 
-function job(isContinuous: boolean): { status: JobStatus; time: { ms: number }; backup: (more?: Partial<Entry>) => Entry } {
+function job(isContinuous: boolean): { status: BackupJobStatus; time: { ms: number }; backup: (more?: Partial<Manifest>) => Manifest } {
   const time = { ms: Date.UTC(2026, 0, 2) };
-  const status = new JobStatus({ wall: () => time.ms }, { everyMs: 60 * minute, isContinuous });
-  return { status, time, backup: (more) => ({ timeMs: time.ms, revision: 7, bytes: 100, ...more }) as Entry };
+  const status = new BackupJobStatus({ wall: () => time.ms }, { everyMs: 60 * minute, isContinuous });
+  return { status, time, backup: (more) => ({ timeMs: time.ms, revision: 7, bytes: 100, ...more }) as Manifest };
 }
-const metric = (status: JobStatus, name: string): number =>
+const metric = (status: BackupJobStatus, name: string): number =>
   Number(new RegExp(`^tsetcd_backup_${name} (.*)`, 'm').exec(status.metrics.text())?.[1]);
 
 it('a periodic job is ready from a backup until a failure, or until it hangs', () => {

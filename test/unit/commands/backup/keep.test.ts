@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { kept, newestFirst, notKept, parseKeep, type Placed } from '../../../../src/commands/backup/keep.ts';
+import { retainedBackupNames, sortNewestFirst, expiredBackups, parseRetentionRules, type PositionedBackup } from '../../../../src/commands/backup/keep.ts';
 
-type Historic = Placed & { readonly clusterId: string; readonly history?: string };
+type Historic = PositionedBackup & { readonly clusterId: string; readonly history?: string };
 const at = (time: string): { name: string; timeMs: number } => ({ name: time, timeMs: Date.parse(time) });
-const names = (times: readonly string[], rules: string): string[] => [...kept(times.map(at), parseKeep(rules.split(',')))].sort();
+const names = (times: readonly string[], rules: string): string[] => [...retainedBackupNames(times.map(at), parseRetentionRules(rules.split(',')))].sort();
 
 describe('what stays', () => {
   it('is the newest backup of each period', () => {
@@ -28,7 +28,7 @@ describe('what stays', () => {
     revision,
     trace: { term: 2, index: 3 + revision, compacted: 0, below: 2 ** 32, keys: '', tail: '' },
   });
-  const gone = (all: readonly Historic[], rules: string): string[] => notKept(all, parseKeep(rules.split(','))).map((b) => b.name);
+  const gone = (all: readonly Historic[], rules: string): string[] => expiredBackups(all, parseRetentionRules(rules.split(','))).map((b) => b.name);
 
   it('is the one that goes furthest, whatever the clock said', () => {
     const week = [1, 2, 3, 4, 5, 6, 7].map((day) => far(`2026-02-0${day}T00:00Z`, day));
@@ -79,7 +79,7 @@ describe('what stays', () => {
     ));
 
   it('refuses what it does not know', () => {
-    for (const wrong of ['', '0h', '24', 'h', '24m', '1h2d', '-1d', '1.5d']) expect(() => parseKeep([wrong]), wrong).toThrow('--keep');
+    for (const wrong of ['', '0h', '24', 'h', '24m', '1h2d', '-1d', '1.5d']) expect(() => parseRetentionRules([wrong]), wrong).toThrow('--keep');
   });
 });
 
@@ -90,12 +90,12 @@ describe('whatever the backups and the rules', () => {
     .map((hours) => hours.map((h, i) => ({ name: `b${i}`, timeMs: Date.UTC(2025, 0, 1) + (h * hourMs) / 2 })));
   const rule = fc.record({ unit: fc.constantFrom('h', 'd', 'w', 'y'), count: fc.integer({ min: 1, max: 12 }) });
   const rules = fc.array(rule, { maxLength: 4 });
-  const stay = (of: { name: string; timeMs: number }[], by: Parameters<typeof kept>[1]): typeof of => {
-    const set = kept(of, by);
+  const stay = (of: { name: string; timeMs: number }[], by: Parameters<typeof retainedBackupNames>[1]): typeof of => {
+    const set = retainedBackupNames(of, by);
     return of.filter((b) => set.has(b.name));
   };
 
-  it('the newest stays', () => fc.assert(fc.property(backups, rules, (b, r) => kept(b, r).has(newestFirst(b)[0]?.name ?? ''))));
+  it('the newest stays', () => fc.assert(fc.property(backups, rules, (b, r) => retainedBackupNames(b, r).has(sortNewestFirst(b)[0]?.name ?? ''))));
 
   it('a second time removes nothing more', () =>
     fc.assert(fc.property(backups, rules, (b, r) => stay(stay(b, r), r).length === stay(b, r).length)));
@@ -103,8 +103,8 @@ describe('whatever the backups and the rules', () => {
   it('more rules, and larger ones, keep what fewer and smaller ones keep', () =>
     fc.assert(
       fc.property(backups, rules, rule, (b, r, another) => {
-        const few = kept(b, r);
-        const many = kept(b, [...r.map((x) => ({ ...x, count: x.count + 1 })), another]);
+        const few = retainedBackupNames(b, r);
+        const many = retainedBackupNames(b, [...r.map((x) => ({ ...x, count: x.count + 1 })), another]);
         for (const name of few) expect(many.has(name)).toBe(true);
       }),
     ));
@@ -113,8 +113,8 @@ describe('whatever the backups and the rules', () => {
     fc.assert(
       fc.property(backups, rules, (b, r) => {
         let left: typeof b = [];
-        for (const one of newestFirst(b).reverse()) left = stay([...left, one], r);
-        expect(new Set(left.map((x) => x.name))).toEqual(kept(b, r));
+        for (const one of sortNewestFirst(b).reverse()) left = stay([...left, one], r);
+        expect(new Set(left.map((x) => x.name))).toEqual(retainedBackupNames(b, r));
       }),
     ));
 });

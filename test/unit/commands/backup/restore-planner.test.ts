@@ -1,23 +1,23 @@
 // Which backup a restore begins with, when changes lead on from several.
 import { expect, it } from 'vitest';
-import type { Entry } from '../../../../src/commands/backup/catalogue.ts';
-import { pieceName } from '../../../../src/commands/backup/continuous/piece.ts';
+import type { Manifest } from '../../../../src/commands/backup/catalogue.ts';
+import { formatSegmentName } from '../../../../src/commands/backup/continuous/piece.ts';
 import { planRestore, RestoreGraph } from '../../../../src/commands/backup/restore-planner.ts';
 import { choose } from '../../../support/restore-plans.ts';
 
 const minute = 60_000;
 const start = Date.UTC(2026, 5, 1);
-const entry = (name: string, revision: number, at: number, more: Partial<Entry> = {}): Entry =>
-  ({ name, revision, timeMs: start + at * minute, clusterId: 'c', history: 'h', ...more }) as Entry;
+const entry = (name: string, revision: number, at: number, more: Partial<Manifest> = {}): Manifest =>
+  ({ name, revision, timeMs: start + at * minute, clusterId: 'c', history: 'h', ...more }) as Manifest;
 const changes = (line: string, from: number, to: number, at: number): { name: string; bytes: number; changedMs: number } => ({
-  name: pieceName({ line, from, to, timeMs: start + at * minute }),
+  name: formatSegmentName({ line, from, to, timeMs: start + at * minute }),
   bytes: 1,
   changedMs: 0,
 });
 const [a, b] = ['0000000a', '0000000b'] as const;
 
 /** Name and flags of the backup that is taken in place of the newest. */
-function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...entries: Entry[]): string[] {
+function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...entries: Manifest[]): string[] {
   const graph = new RestoreGraph(entries, files);
   const [{ base }] = planRestore(graph, { clusterId: '', atMs: at === undefined ? undefined : start + at * minute }, '');
   const { revision } = graph.pathFrom(base);
@@ -44,7 +44,7 @@ it('takes a sound backup in place of that of a corrupt member when its changes l
   const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
   for (const at of [undefined, 25, 80]) {
     expect(taken(files, at, corrupt, sound)[0]).toBe('sound');
-    expect(taken(files, at, { ...corrupt, line: undefined } as unknown as Entry, sound)[0]).toBe('sound');
+    expect(taken(files, at, { ...corrupt, line: undefined } as unknown as Manifest, sound)[0]).toBe('sound');
   }
   // Nothing else has its last changes.
   expect(taken([changes(a, 11, 14, 10)], undefined, corrupt, sound)[0]).toBe('corrupt');
@@ -77,7 +77,7 @@ it('takes the line of the run that went on longest, and none that was lost befor
 });
 
 it('takes the changes that went on after a backup without proof, which began a history of its own', () => {
-  const trace = (index: number): Partial<Entry> => ({ trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' } });
+  const trace = (index: number): Partial<Manifest> => ({ trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' } });
   const [hand, first] = [entry('hand', 15, 600, { history: 'i', ...trace(30) }), entry('first', 10, 0, { line: a, ...trace(20) })];
   expect(taken([changes(a, 11, 40, 700)], undefined, hand, first)[0]).toBe('first');
   expect(taken([changes(a, 11, 40, 599)], undefined, hand, first)[0]).toBe('hand');

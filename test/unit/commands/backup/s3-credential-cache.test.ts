@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
 import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
-import { CredentialCache } from '../../../../src/commands/backup/s3-credential-cache.ts';
+import { S3CredentialCache } from '../../../../src/commands/backup/s3-credential-cache.ts';
 
 const minute = 60_000;
 
-function issuer(lifetimeMs?: number): { state: { nowMs: number; loads: number; isDown: boolean }; cache: CredentialCache } {
+function issuer(lifetimeMs?: number): { state: { nowMs: number; loads: number; isDown: boolean }; cache: S3CredentialCache } {
   const state = { nowMs: 0, loads: 0, isDown: false };
-  const cache = new CredentialCache(
+  const cache = new S3CredentialCache(
     async () => {
       state.loads++;
       if (state.isDown) throw new BackupError('down');

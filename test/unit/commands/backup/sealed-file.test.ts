@@ -1,23 +1,23 @@
 import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { BackupKey, SealedFile, Sealer } from '../../../../src/commands/backup/sealed-file.ts';
+import { BackupSecretKey, SecretKeyDecryptingFile, SecretKeyEncryptingWriter } from '../../../../src/commands/backup/sealed-file.ts';
 import { fileOf } from '../../../support/bytes-file.ts';
 
 const secret = 'f'.repeat(64);
-const key = new BackupKey(Buffer.from(`${secret}\n`));
+const key = new BackupSecretKey(Buffer.from(`${secret}\n`));
 const chunk = 65536;
 const headerBytes = 64;
 
 function seal(text: Uint8Array, pieces = 10_000): Buffer {
   const parts: Uint8Array[] = [];
-  const sealer = new Sealer(key, (b) => parts.push(b));
+  const sealer = new SecretKeyEncryptingWriter(key, (b) => parts.push(b));
   for (let at = 0; at < text.length; at += pieces) sealer.write(text.subarray(at, at + pieces));
   sealer.end();
   return Buffer.concat(parts);
 }
 
 function all(bytes: Uint8Array, by = key): Buffer {
-  const file = new SealedFile(fileOf(bytes), by);
+  const file = new SecretKeyDecryptingFile(fileOf(bytes), by);
   const out = Buffer.alloc(file.size() + 1);
   expect(file.read(out, 0)).toBe(file.size());
   return out.subarray(0, -1);
@@ -31,7 +31,7 @@ describe('an encrypted file', () => {
 
   it('can be read anywhere', () => {
     const text = randomBytes(3 * chunk + 17);
-    const file = new SealedFile(fileOf(seal(text)), key);
+    const file = new SecretKeyDecryptingFile(fileOf(seal(text)), key);
     for (const [at, n] of [
       [chunk - 5, 10],
       [0, 3 * chunk],
@@ -87,9 +87,9 @@ describe('an encrypted file', () => {
   });
 
   it('names the key that it wants', () => {
-    const other = new BackupKey(Buffer.from('0'.repeat(32)));
+    const other = new BackupSecretKey(Buffer.from('0'.repeat(32)));
     expect(() => all(seal(randomBytes(5)), other)).toThrow(`was encrypted with the key ${key.id}, and this one is ${other.id}`);
-    expect(() => new BackupKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
+    expect(() => new BackupSecretKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
     expect(() => all(randomBytes(500))).toThrow('not an encrypted backup');
   });
 

@@ -1,26 +1,26 @@
 // Which backups go on from one another: told by what is in them, since a cluster that was made anew has the id of the lost one.
 import { describe, expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { isTrace, type Traced, Tracer } from '../../../../src/commands/backup/trace.ts';
+import { isFingerprint, type FingerprintedBackup, Fingerprinter } from '../../../../src/commands/backup/trace.ts';
 import { ModelStore } from '../../../support/model-store.ts';
 
 let marks = 0n;
 
 /** What is noted beside a backup of this store. The store gets the backup's mark. */
-function traced(store: ModelStore, history = 'h', sealed = false, unmarked = false): Traced {
-  const tracer = new Tracer();
+function traced(store: ModelStore, history = 'h', sealed = false, unmarked = false): FingerprintedBackup {
+  const tracer = new Fingerprinter();
   store.show(tracer);
   const trace = tracer.trace(sealed);
-  expect(isTrace(trace)).toBe(true);
+  expect(isFingerprint(trace)).toBe(true);
   marks++;
   if (!unmarked) store.grant(marks);
   return { clusterId: 'c', history, revision: tracer.revision, trace, mark: marks.toString(16).padStart(16, '0'), unmarked };
 }
 
-function from(store: ModelStore, ...earlier: Traced[]): string | undefined {
-  const tracer = new Tracer(earlier);
+function from(store: ModelStore, ...earlier: FingerprintedBackup[]): string | undefined {
+  const tracer = new Fingerprinter(earlier);
   store.show(tracer);
-  return tracer.goesOnFrom()?.history;
+  return tracer.findPredecessor()?.history;
 }
 
 /** Some keys that stay, and one that changes all the time. */
@@ -189,8 +189,8 @@ describe('another history with the same id', () => {
 it('a mark that the run did not count on proves nothing, though it could not be revoked', () => {
   const store = used();
   const before = { ...traced(store), mark: '0000000000000a0a' };
-  const contained = (earlier: Traced): readonly Traced[] => {
-    const tracer = new Tracer([earlier]);
+  const contained = (earlier: FingerprintedBackup): readonly FingerprintedBackup[] => {
+    const tracer = new Fingerprinter([earlier]);
     store.show(tracer);
     return tracer.contained();
   };

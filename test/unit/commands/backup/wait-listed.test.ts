@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import type { Place } from '../../../../src/commands/backup/place.ts';
-import { waitListed } from '../../../../src/commands/backup/wait-listed.ts';
+import type { BackupStorage } from '../../../../src/commands/backup/place.ts';
+import { waitUntilFilesListed } from '../../../../src/commands/backup/wait-listed.ts';
 
 /** A place whose list shows a file only after so many looks. */
-function slow(looks: number): Pick<Place, 'name' | 'list'> & { looked: number } {
+function slow(looks: number): Pick<BackupStorage, 'name' | 'list'> & { looked: number } {
   const place = {
     name: 'there',
     looked: 0,
@@ -16,7 +16,7 @@ it('waits for a list that comes late, and not for ever', async () => {
   const waits: number[] = [];
   const wait = async (ms: number): Promise<unknown> => waits.push(ms);
   const late = slow(3);
-  await waitListed(late as unknown as Place, ['a'], wait);
+  await waitUntilFilesListed(late as unknown as BackupStorage, ['a'], wait);
   expect([late.looked, waits]).toEqual([4, [1000, 1000, 1000]]);
-  await expect(waitListed(slow(Infinity) as unknown as Place, ['a'], wait)).rejects.toThrow('there has a, but does not list it');
+  await expect(waitUntilFilesListed(slow(Infinity) as unknown as BackupStorage, ['a'], wait)).rejects.toThrow('there has a, but does not list it');
 });

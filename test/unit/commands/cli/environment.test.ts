@@ -1,7 +1,7 @@
 // Global flags from `ETCDCTL_*` variables.
 import { expect, it } from 'vitest';
-import { applyEnvironment, variableOf } from '../../../../src/commands/cli/environment.ts';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import { applyEnvironmentToFlags, envVariableForFlag } from '../../../../src/commands/cli/environment.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import type { FlagSpec } from '../../../../src/commands/cli/spec.ts';
 import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
 
@@ -12,11 +12,11 @@ const specs: readonly FlagSpec[] = [
 ];
 
 it('each flag has its variable', () => {
-  expect(specs.map((s) => variableOf(s.name))).toEqual(['ETCDCTL_ENDPOINTS', 'ETCDCTL_DIAL_TIMEOUT', 'ETCDCTL_HEX']);
+  expect(specs.map((s) => envVariableForFlag(s.name))).toEqual(['ETCDCTL_ENDPOINTS', 'ETCDCTL_DIAL_TIMEOUT', 'ETCDCTL_HEX']);
 });
 
-function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: Flags; warned: unknown[]; error: unknown } {
-  const flags = new Flags(specs);
+function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: ParsedFlags; warned: unknown[]; error: unknown } {
+  const flags = new ParsedFlags(specs);
   flags.parse(words);
   const warned: unknown[] = [];
   const warn = (line: string): void => {
@@ -24,7 +24,7 @@ function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: Flags; warne
     warned.push([level, msg, fields['environment-variable']]);
   };
   try {
-    applyEnvironment(flags, specs, env, warn);
+    applyEnvironmentToFlags(flags, specs, env, warn);
     return { flags, warned, error: undefined };
   } catch (error) {
     return { flags, warned, error };

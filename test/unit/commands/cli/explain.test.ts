@@ -1,20 +1,20 @@
 // Why a call got no answer, from the errors that Node, TLS and gRPC give.
 import { expect, it } from 'vitest';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
-import { explain } from '../../../../src/commands/cli/explain.ts';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import { explainError } from '../../../../src/commands/cli/explain.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
-import { CommandError, Hint } from '../../../../src/commands/process/exit.ts';
-import { root } from '../../../../src/commands/client-commands.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { CommandError, ErrorHint } from '../../../../src/commands/process/exit.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 
-const flags = new Flags(allGlobalFlags);
+const flags = new ParsedFlags(allGlobalFlags);
 flags.parse(['--endpoints=h:1', '--command-timeout=3s']);
-const inv = new Invocation({ name: 'tsetcd', root, globals: allGlobalFlags, env: {} }, { spec: root, parents: [] }, flags);
+const inv = new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
 
 const told = (code: Code, ...causes: string[]): string | undefined => {
   const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
-  return explain(new CommandError(1, 'x', { cause: new RpcError({ code, message: 'failed' }, { cause }) }), inv);
+  return explainError(new CommandError(1, 'x', { cause: new RpcError({ code, message: 'failed' }, { cause }) }), inv);
 };
 
 it.each([
@@ -38,16 +38,16 @@ it.each([
 });
 
 it('of several endpoints, only those are named that refused', () => {
-  const several = new Flags(allGlobalFlags);
+  const several = new ParsedFlags(allGlobalFlags);
   several.parse(['--endpoints=a:1,b:2,c:3']);
   const cause = new RpcError({ code: Code.Unavailable, message: 'failed' }, { cause: new Error('connect ECONNREFUSED 127.0.0.1:2') });
-  const hint = explain(new CommandError(1, 'x', { cause }), new Invocation(inv.program, { spec: root, parents: [] }, several));
+  const hint = explainError(new CommandError(1, 'x', { cause }), new CommandInvocation(inv.program, { spec: clientRootCommand, parents: [] }, several));
   expect(hint).toBe('nobody listens at 127.0.0.1:2: is the member running, and is this its client port?');
 });
 
 it('a learner refuses most calls', () => {
   const cause = new RpcError(errors.notSupportedForLearner);
-  expect(explain(new CommandError(1, 'x', { cause }), inv)).toContain('give the endpoint of another one');
+  expect(explainError(new CommandError(1, 'x', { cause }), inv)).toContain('give the endpoint of another one');
 });
 
 it('by the code alone', () => {
@@ -57,7 +57,7 @@ it('by the code alone', () => {
 });
 
 it('what a tool says itself comes first; of other errors nothing is known', () => {
-  expect(explain(new CommandError(1, 'x', { cause: new Hint('try this') }), inv)).toBe('try this');
-  expect(explain(new CommandError(1, 'x', { cause: new Error('y') }), inv)).toBeUndefined();
-  expect(explain(new CommandError(1, 'x'), inv)).toBeUndefined();
+  expect(explainError(new CommandError(1, 'x', { cause: new ErrorHint('try this') }), inv)).toBe('try this');
+  expect(explainError(new CommandError(1, 'x', { cause: new Error('y') }), inv)).toBeUndefined();
+  expect(explainError(new CommandError(1, 'x'), inv)).toBeUndefined();
 });

@@ -1,10 +1,10 @@
 // Flags and command look-up as etcd's tools have them, texts included.
 import { describe, expect, it } from 'vitest';
-import { findCommand, suggestions, UnknownCommand } from '../../../../src/commands/cli/find.ts';
-import { FlagError, Flags, HelpWanted } from '../../../../src/commands/cli/flags.ts';
+import { findCommand, suggestCommandNames, UnknownCommand } from '../../../../src/commands/cli/find.ts';
+import { FlagError, ParsedFlags, HelpRequested } from '../../../../src/commands/cli/flags.ts';
 import { globalFlags } from '../../../../src/commands/cli/globals.ts';
 import type { CommandSpec, FlagSpec } from '../../../../src/commands/cli/spec.ts';
-import { root } from '../../../../src/commands/client-commands.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 
 const specs: FlagSpec[] = [
   { name: 'limit', type: 'int', usage: '' },
@@ -15,8 +15,8 @@ const specs: FlagSpec[] = [
   { name: 'timeout', type: 'duration', default: '5s', usage: '' },
   { name: 'max', type: 'uint', usage: '' },
 ];
-const parse = (...argv: string[]): Flags => {
-  const flags = new Flags(specs);
+const parse = (...argv: string[]): ParsedFlags => {
+  const flags = new ParsedFlags(specs);
   flags.parse(argv);
   return flags;
 };
@@ -81,7 +81,7 @@ describe('flags', () => {
 
 describe('commands', () => {
   const look = (...argv: string[]): { name: string; argv: readonly string[] } => {
-    const { path, argv: rest } = findCommand(root, argv, { program: 'etcdctl', globals: globalFlags });
+    const { path, argv: rest } = findCommand(clientRootCommand, argv, { program: 'etcdctl', globals: globalFlags });
     return { name: [...path.parents, path.spec].map((s) => s.name).join(' '), argv: rest };
   };
 
@@ -96,25 +96,25 @@ describe('commands', () => {
   it('are unknown when ambiguous or misspelt', () => {
     for (const word of ['m', 'de', 'comp', 'nope', 'Put']) expect(() => look(word), word).toThrow(UnknownCommand);
     expect(() => look('--bogus', 'get', 'a')).toThrow('unknown command "a" for "etcdctl"');
-    expect(suggestions(root, 'gett')).toContain('get');
+    expect(suggestCommandNames(clientRootCommand, 'gett')).toContain('get');
   });
 
   it('each have a summary, prose, two examples and help for every flag', () => {
     const walk = (spec: CommandSpec, name: string): void => {
       for (const child of spec.commands ?? []) walk(child, `${name} ${child.name}`);
-      if (spec.hidden === true || spec === root) return;
+      if (spec.hidden === true || spec === clientRootCommand) return;
       expect(spec.summary, name).not.toBe('');
       expect(spec.about?.length ?? 0, name).toBeGreaterThan(0);
       if (spec.commands === undefined) expect(spec.examples?.length ?? 0, name).toBeGreaterThan(1);
       for (const flag of spec.flags ?? []) expect(flag.usage, `${name} --${flag.name}`).not.toBe('');
     };
-    walk(root, 'tsetcd');
+    walk(clientRootCommand, 'tsetcd');
   });
 
   it('ask for help', () => {
-    const flags = new Flags([{ name: 'help', short: 'h', type: 'bool', usage: '' }]);
-    expect(() => flags.parse(['a', '-h'])).toThrow(HelpWanted);
+    const flags = new ParsedFlags([{ name: 'help', short: 'h', type: 'bool', usage: '' }]);
+    expect(() => flags.parse(['a', '-h'])).toThrow(HelpRequested);
     // As pflag has it, also where nobody has declared it: a line of `watch --interactive`.
-    for (const word of ['--help', '-h']) expect(() => parse('a', word)).toThrow(HelpWanted);
+    for (const word of ['--help', '-h']) expect(() => parse('a', word)).toThrow(HelpRequested);
   });
 });

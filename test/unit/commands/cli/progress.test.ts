@@ -1,10 +1,10 @@
 // What is drawn while a command works, and where nothing is.
 import tty from 'node:tty';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { Invocation } from '../../../../src/commands/cli/invocation.ts';
-import { progress, type Progress } from '../../../../src/commands/cli/progress.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { startProgressIndicator, type ProgressIndicator } from '../../../../src/commands/cli/progress.ts';
 import { replace } from '../../../support/command-line.ts';
 
 /** Stands in for the spinner of `ora`: the texts that it would show. */
@@ -29,9 +29,9 @@ const spinner = vi.hoisted(() => {
 vi.mock('ora', () => ({ default: (options: { readonly text: string }) => Object.assign(spinner, { text: options.text, options }) }));
 
 const spec = { name: '', summary: '' };
-const begin = (env: NodeJS.ProcessEnv = {}, name = 'tsetcd', unit?: (n: number) => string): Promise<Progress> =>
-  progress(
-    new Invocation({ name, root: spec, globals: allGlobalFlags, env }, { spec, parents: [] }, new Flags(allGlobalFlags)),
+const begin = (env: NodeJS.ProcessEnv = {}, name = 'tsetcd', unit?: (n: number) => string): Promise<ProgressIndicator> =>
+  startProgressIndicator(
+    new CommandInvocation({ name, root: spec, globals: allGlobalFlags, env }, { spec, parents: [] }, new ParsedFlags(allGlobalFlags)),
     'copy',
     unit,
   );

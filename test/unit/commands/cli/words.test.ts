@@ -1,26 +1,26 @@
 // Lines are split as etcdctl splits them; what the cases expect was read back from a real etcdctl 3.7.1.
 import { describe, expect, it } from 'vitest';
 import { parseCompare } from '../../../../src/commands/kv/txn-syntax.ts';
-import { splitLine, trimLine } from '../../../../src/commands/cli/words.ts';
+import { splitLineIntoWords, trimGoWhitespace } from '../../../../src/commands/cli/words.ts';
 
 describe('a line', () => {
   it('is not split at blanks that only JavaScript takes for one', () => {
     for (const blank of ['\u00a0', '\u3000', '\v', '\u2028', '\u0085', '\ufeff'])
-      expect(splitLine(`put k a${blank}b`), JSON.stringify(blank)).toEqual(['put', 'k', `a${blank}b`]);
+      expect(splitLineIntoWords(`put k a${blank}b`), JSON.stringify(blank)).toEqual(['put', 'k', `a${blank}b`]);
   });
 
   it('loses a lone quote', () => {
-    expect(splitLine("put k 'abc")).toEqual(['put', 'k', 'abc']);
-    expect(splitLine('put k "')).toEqual(['put', 'k']);
+    expect(splitLineIntoWords("put k 'abc")).toEqual(['put', 'k', 'abc']);
+    expect(splitLineIntoWords('put k "')).toEqual(['put', 'k']);
   });
 
   it('with an escape that there is not is refused', () => {
-    expect(() => splitLine('put k "\\z"')).toThrow(expect.objectContaining({ exit: 3, message: 'invalid syntax' }) as Error);
+    expect(() => splitLineIntoWords('put k "\\z"')).toThrow(expect.objectContaining({ exit: 3, message: 'invalid syntax' }) as Error);
   });
 
   it('loses the blanks around it, those of Unicode too', () => {
-    expect(trimLine('\u3000\t put k v\u0085\r')).toBe('put k v');
-    expect(trimLine('\ufeffput')).toBe('\ufeffput');
+    expect(trimGoWhitespace('\u3000\t put k v\u0085\r')).toBe('put k v');
+    expect(trimGoWhitespace('\ufeffput')).toBe('\ufeffput');
   });
 });
 
@@ -29,5 +29,5 @@ it('a condition may have any blank between its parts', () => {
 });
 
 it('a very long line takes linear time, and no stack', () => {
-  expect(splitLine(trimLine(`put a "${'x'.repeat(10_000_000)}"${' '.repeat(1_000_000)}b`))).toHaveLength(4);
+  expect(splitLineIntoWords(trimGoWhitespace(`put a "${'x'.repeat(10_000_000)}"${' '.repeat(1_000_000)}b`))).toHaveLength(4);
 });

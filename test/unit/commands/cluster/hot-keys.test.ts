@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { FrequentNames, HotKeys } from '../../../../src/commands/cluster/top/hot-keys.ts';
+import { HeavyHitterCounter, HotKeyTracker } from '../../../../src/commands/cluster/top/hot-keys.ts';
 
 const names = (hot: readonly { readonly name: Uint8Array }[]): string[] => hot.map((h) => Buffer.from(h.name).toString());
 
 describe('hot keys', () => {
   it('stay known in bounded memory, however many others there are', () => {
-    const frequent = new FrequentNames(100);
+    const frequent = new HeavyHitterCounter(100);
     let most = 0;
     for (let i = 0; i < 50_000; i++) {
       frequent.add(`rare ${i}`);
@@ -20,7 +20,7 @@ describe('hot keys', () => {
   });
 
   it('are told with the folders that say most', () => {
-    const hot = new HotKeys(2);
+    const hot = new HotKeyTracker(2);
     for (let i = 0; i < 100; i++) hot.changed(Buffer.from(`/registry/pods/default/pod-${i}`));
     for (let i = 0; i < 10; i++) hot.changed(Buffer.from(`jobs/${i}/state`));
     hot.changed(Buffer.from('single'));

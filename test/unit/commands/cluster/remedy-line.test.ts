@@ -1,16 +1,16 @@
 // Remedies are pasted into the shell from which `doctor` was called: they have to reach the same cluster as the same user.
 import { expect, it } from 'vitest';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
-import { type CalledWith, calledWith, remedyLine } from '../../../../src/commands/cluster/doctor/remedy-line.ts';
+import { type DoctorConnectionArgs, captureConnectionArgs, formatRemedyCommand } from '../../../../src/commands/cluster/doctor/remedy-line.ts';
 
-const called = (words: readonly string[], more: Partial<CalledWith> = {}): CalledWith => {
-  const flags = new Flags(allGlobalFlags);
+const called = (words: readonly string[], more: Partial<DoctorConnectionArgs> = {}): DoctorConnectionArgs => {
+  const flags = new ParsedFlags(allGlobalFlags);
   flags.parse([...words]);
-  return { ...calledWith(flags), byVariable: false, ...more };
+  return { ...captureConnectionArgs(flags), byVariable: false, ...more };
 };
 
-it.each<[string, CalledWith, everywhere: string, toOne: string]>([
+it.each<[string, DoctorConnectionArgs, everywhere: string, toOne: string]>([
   ['the default endpoint', called([]), 'tsetcd x', 'tsetcd x --endpoints=a:1'],
   ['endpoints', called(['--endpoints=a:1,b:1']), 'tsetcd x --endpoints=a:1,b:1', 'tsetcd x --endpoints=a:1'],
   ['ETCDCTL_ENDPOINTS', called([], { byVariable: true }), 'tsetcd x', 'ETCDCTL_ENDPOINTS=a:1 tsetcd x'],
@@ -25,6 +25,6 @@ it.each<[string, CalledWith, everywhere: string, toOne: string]>([
     "tsetcd x --endpoints=a:1 --cacert='my ca.crt' --insecure-skip-tls-verify --user=root",
   ],
 ])('by %s', (_, how, everywhere, toOne) => {
-  expect(remedyLine('tsetcd', 'x', how, undefined)).toBe(everywhere);
-  expect(remedyLine('tsetcd', 'x', how, ['a:1'])).toBe(toOne);
+  expect(formatRemedyCommand('tsetcd', 'x', how, undefined)).toBe(everywhere);
+  expect(formatRemedyCommand('tsetcd', 'x', how, ['a:1'])).toBe(toOne);
 });

@@ -2,19 +2,19 @@
 import { describe, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Member, StatusResponse } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import type { Knock } from '../../../../src/client/knock.ts';
-import { Metrics } from '../../../../src/client/metrics-text.ts';
-import type { Finding } from '../../../../src/commands/cluster/doctor/case.ts';
-import type { Trouble, Visit } from '../../../../src/client/visit.ts';
-import type { Facts } from '../../../../src/commands/cluster/doctor/facts.ts';
-import { judge } from '../../../../src/commands/cluster/doctor/judge.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import type { PeerPortProbe } from '../../../../src/client/knock.ts';
+import { ScrapedMetrics } from '../../../../src/client/metrics-text.ts';
+import type { DoctorFinding } from '../../../../src/commands/cluster/doctor/case.ts';
+import type { ProbeFailure, EndpointProbe } from '../../../../src/client/visit.ts';
+import type { DoctorFacts } from '../../../../src/commands/cluster/doctor/facts.ts';
+import { diagnoseCluster } from '../../../../src/commands/cluster/doctor/judge.ts';
 
 const hourMs = 3_600_000;
 const nowMs = Date.UTC(2026, 0, 1);
 const host = (i: number): string => `10.0.0.${i}`;
 
-function statusOf(id: number, more: Init<StatusResponse> = {}): StatusResponse {
+function statusOf(id: number, more: MessageInit<StatusResponse> = {}): StatusResponse {
   const { response } = Maintenance.status;
   const { header, ...rest } = more;
   const about = { version: '3.7.1', storageVersion: '3.7.0', leader: 1n, dbSize: 1000, dbSizeInUse: 1000, dbSizeQuota: 1e9 };
@@ -23,7 +23,7 @@ function statusOf(id: number, more: Init<StatusResponse> = {}): StatusResponse {
   );
 }
 
-function visitOf(id: number, more: Partial<Visit> = {}, status: Init<StatusResponse> = {}): Visit {
+function visitOf(id: number, more: Partial<EndpointProbe> = {}, status: MessageInit<StatusResponse> = {}): EndpointProbe {
   const endpoint = `${host(id)}:2379`;
   return {
     endpoint,
@@ -37,7 +37,7 @@ function visitOf(id: number, more: Partial<Visit> = {}, status: Init<StatusRespo
   };
 }
 
-function membersOf(...list: readonly Init<Member>[]): readonly Member[] {
+function membersOf(...list: readonly MessageInit<Member>[]): readonly Member[] {
   const { response } = Cluster.memberList;
   const members = list.map((m, i) => ({
     ID: BigInt(i + 1),
@@ -49,7 +49,7 @@ function membersOf(...list: readonly Init<Member>[]): readonly Member[] {
   return response.decode(response.encode({ members })).members;
 }
 
-const well: Facts = {
+const well: DoctorFacts = {
   nowMs,
   visits: [visitOf(1), visitOf(2), visitOf(3)],
   members: membersOf({}, {}, {}),
@@ -61,19 +61,19 @@ const well: Facts = {
   unknownPeers: [],
   unseen: [],
 };
-const report = (facts: Partial<Facts>) => judge({ ...well, ...facts }, 'tsetcd');
-const findings = (facts: Partial<Facts>): readonly Finding[] => report(facts).findings;
-const said = (facts: Partial<Facts>): string[] => findings(facts).map((f) => `${f.severity} ${f.id}: ${f.what}`);
+const report = (facts: Partial<DoctorFacts>) => diagnoseCluster({ ...well, ...facts }, 'tsetcd');
+const findings = (facts: Partial<DoctorFacts>): readonly DoctorFinding[] => report(facts).findings;
+const said = (facts: Partial<DoctorFacts>): string[] => findings(facts).map((f) => `${f.severity} ${f.id}: ${f.what}`);
 
 it('three members that are well may lose one', () => {
   expect(report({})).toEqual({ verdict: 'healthy', members: 3, spare: 1, findings: [], unseen: [] });
 });
 
 it('two members that reach each other only through the third: it may not fail, and both URLs are named', () => {
-  const visit = (id: number, ...peers: readonly (readonly [to: number, is: 0 | 1])[]): Visit =>
+  const visit = (id: number, ...peers: readonly (readonly [to: number, is: 0 | 1])[]): EndpointProbe =>
     visitOf(
       id,
-      { metrics: new Metrics(peers.map(([to, is]) => `etcd_network_active_peers{Local="${id}",Remote="${to}"} ${is}\n`).join('')) },
+      { metrics: new ScrapedMetrics(peers.map(([to, is]) => `etcd_network_active_peers{Local="${id}",Remote="${to}"} ${is}\n`).join('')) },
       { leader: 3n },
     );
   const visits = [visit(1, [2, 0], [3, 1]), visit(2, [1, 0], [3, 1]), visit(3, [1, 1], [2, 1])];
@@ -92,8 +92,8 @@ it('two members that reach each other only through the third: it may not fail, a
 });
 
 describe('figures of a member', () => {
-  const metricsOf = (...lines: string[]): Metrics => new Metrics(lines.map((l) => `${l}\n`).join(''));
-  const withMetrics = (...lines: string[]): Partial<Facts> => ({
+  const metricsOf = (...lines: string[]): ScrapedMetrics => new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
+  const withMetrics = (...lines: string[]): Partial<DoctorFacts> => ({
     visits: [visitOf(1, { metrics: metricsOf(...lines) }), visitOf(2), visitOf(3)],
   });
   /** Of `total` durations, how many took longer than the border. */
@@ -161,8 +161,8 @@ describe('figures of a member', () => {
     ['etcd_server_leader_changes_seen_total', 'leader-changes: m1 has seen the leader change 2 times just now'],
     ['etcd_server_heartbeat_send_failures_total', 'late-heartbeats: m1 has sent its heartbeats late 2 times just now'],
   ])('%s: an old night counts only while they rise', (name, what) => {
-    const at = (n: number): Metrics => metricsOf(`${name} ${n}`, started(48));
-    const found = (before: Metrics | undefined): string[] =>
+    const at = (n: number): ScrapedMetrics => metricsOf(`${name} ${n}`, started(48));
+    const found = (before: ScrapedMetrics | undefined): string[] =>
       said({ ...withMetrics(`${name} 50000`, started(48)), paces: [{ member: 1n, metrics: at(50_000), before }] });
     expect([found(undefined), found(at(49_999)), found(at(49_998))]).toEqual([[], [], [`warning ${what}`]]);
   });
@@ -209,10 +209,10 @@ describe('figures of a member', () => {
 });
 
 describe('members', () => {
-  const away = (id: number): Visit => visitOf(id, { status: undefined, trouble: { kind: 'refused', text: 'nothing listens there' } });
+  const away = (id: number): EndpointProbe => visitOf(id, { status: undefined, trouble: { kind: 'refused', text: 'nothing listens there' } });
 
   it('that are away count against the majority', () => {
-    const knocks = [2, 3, 5].map((id): Knock => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const knocks = [2, 3, 5].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
     const one = report({ visits: [visitOf(1), visitOf(2), away(3)], knocks });
     expect([one.verdict, one.spare]).toEqual(['critical', 0]);
     expect(one.findings.map((f) => f.what)).toEqual([
@@ -253,7 +253,7 @@ describe('members', () => {
   });
 
   it('that only this machine does not reach are no alarm', () => {
-    const metrics = new Metrics('etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n');
+    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n');
     const docker = report({ visits: [visitOf(1, { metrics }), away(2), away(3)] });
     expect([docker.verdict, docker.spare, docker.findings.map((f) => f.id)]).toEqual(['warning', 1, ['refused', 'refused']]);
     expect(docker.findings[0]?.what).toContain('m2 cannot be reached from here');
@@ -264,7 +264,7 @@ describe('members', () => {
 
   it('that are away are named, though another one answers at the address that all advertise', () => {
     const clientURLs = ['http://localhost:2379'];
-    const metrics = new Metrics([0, 1, 1, 1].map((up, i) => `etcd_network_active_peers{Local="1",Remote="${i + 2}"} ${up}`).join('\n'));
+    const metrics = new ScrapedMetrics([0, 1, 1, 1].map((up, i) => `etcd_network_active_peers{Local="1",Remote="${i + 2}"} ${up}`).join('\n'));
     const here = visitOf(1, { metrics, endpoint: 'localhost:2379', address: 'http://localhost:2379', host: 'localhost' });
     const shared = { clientURLs, peerURLs: ['http://127.0.0.1:1'] };
     const five = report({ visits: [here], members: membersOf(shared, shared, shared, shared, shared) });
@@ -298,11 +298,11 @@ describe('members', () => {
 
   it('without a leader are not given up while the others may have one', () => {
     const cut = visitOf(3, {}, { leader: 0n });
-    const trouble: Trouble = { kind: 'silent', text: 'no answer' };
+    const trouble: ProbeFailure = { kind: 'silent', text: 'no answer' };
     const silent = [1, 2].map((id) => visitOf(id, { status: undefined, trouble, given: false }));
-    const closed = [1, 2].map((id): Knock => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const closed = [1, 2].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
     // It has lost them, whether they run or not.
-    const metrics = new Metrics('etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n');
+    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n');
     for (const facts of [
       { visits: [cut, ...silent] },
       { visits: [{ ...cut, metrics }, ...silent] },
@@ -326,7 +326,7 @@ describe('members', () => {
     const members = membersOf({}, {}, {}, { name: '', clientURLs: [] });
     expect(said({ members })).toEqual(expect.arrayContaining(['warning unstarted: member 4 was added, and never started']));
     // A large store takes long to arrive: nobody shall remove the member meanwhile.
-    const metrics = new Metrics('etcd_network_active_peers{Local="1",Remote="4"} 1\n');
+    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="4"} 1\n');
     const joining = findings({ members, visits: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter((f) => f.id === 'unstarted');
     expect(joining.map((f) => [f.what, f.remedy])).toEqual([
       [expect.stringContaining('member 4 is joining') as string, expect.stringMatching(/^wait/) as string],
@@ -368,12 +368,12 @@ describe('members', () => {
     const called = { flags: [], typed: '10.0.0.4:2379', byVariable: false };
     const members = membersOf({}, {}, {}, { isLearner: true });
     const learner = visitOf(4, {}, { isLearner: true });
-    expect(findings({ members, called, visits: [learner, one as Visit, ...others] })[0]?.remedy).toBe(
+    expect(findings({ members, called, visits: [learner, one as EndpointProbe, ...others] })[0]?.remedy).toBe(
       'tsetcd member promote 4 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379',
     );
     const cutOff = visitOf(3, {}, { leader: 0n });
     const alarms = [{ memberID: 99n, alarm: 2 }];
-    const visits = [cutOff, one as Visit, others[0] as Visit];
+    const visits = [cutOff, one as EndpointProbe, others[0] as EndpointProbe];
     expect(findings({ called: { ...called, typed: '10.0.0.3:2379' }, visits, alarms }).find((f) => f.id === 'corrupt')?.remedy).toBe(
       'tsetcd alarm disarm --endpoints=10.0.0.1:2379,10.0.0.2:2379',
     );
@@ -401,8 +401,8 @@ describe('members', () => {
   it('of two that were one, and do not know each other', () => {
     const what =
       '10.0.0.1:2379 and 10.0.0.2:2379 have different leaders, and do not know each other: each takes writes that the other never gets';
-    const metrics = new Metrics('etcd_server_id{server_id="2"} 1\netcd_server_is_leader 1\n');
-    const refused: Partial<Visit> = { status: undefined, metrics, trouble: { kind: 'login', text: 'invalid auth token' } };
+    const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_is_leader 1\n');
+    const refused: Partial<EndpointProbe> = { status: undefined, metrics, trouble: { kind: 'login', text: 'invalid auth token' } };
     for (const other of [visitOf(2, {}, { leader: 2n }), visitOf(2, refused)])
       expect(said({ members: membersOf({}), visits: [visitOf(1), other] })).toEqual([`critical two-clusters: ${what}`]);
     // The first one is cut off, and has not heard of the new leader.
@@ -411,8 +411,8 @@ describe('members', () => {
   });
 
   it('of several that were started alike, each for itself, and so have one id', () => {
-    const twin = (place: number, seconds: number, more = 'etcd_server_id{server_id="1"} 1\n'): Visit => ({
-      ...visitOf(place, { metrics: new Metrics(`process_start_time_seconds ${seconds}\n${more}`) }),
+    const twin = (place: number, seconds: number, more = 'etcd_server_id{server_id="1"} 1\n'): EndpointProbe => ({
+      ...visitOf(place, { metrics: new ScrapedMetrics(`process_start_time_seconds ${seconds}\n${more}`) }),
       status: statusOf(1),
     });
     const members = membersOf({});
@@ -563,11 +563,11 @@ describe('members', () => {
 });
 
 it('without a leader nobody can log in, and the metrics still tell', () => {
-  const closed = (id: number, leader: number): Visit =>
+  const closed = (id: number, leader: number): EndpointProbe =>
     visitOf(id, {
       status: undefined,
       trouble: { kind: 'login', text: 'user name is empty' },
-      metrics: new Metrics(`etcd_server_has_leader ${leader}\n`),
+      metrics: new ScrapedMetrics(`etcd_server_has_leader ${leader}\n`),
     });
   const facts = { members: undefined, authEnabled: undefined };
   expect(said({ ...facts, visits: [closed(1, 0), closed(2, 0)] })).toEqual([
@@ -577,10 +577,10 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
 });
 
 describe('the way there', () => {
-  const strange = (trouble: Trouble, more: Partial<Visit> = {}): Finding[] =>
+  const strange = (trouble: ProbeFailure, more: Partial<EndpointProbe> = {}): DoctorFinding[] =>
     findings({ visits: [...well.visits, visitOf(9, { status: undefined, trouble, ...more })] }).slice();
 
-  it.each<readonly [Trouble['kind'], string, string]>([
+  it.each<readonly [ProbeFailure['kind'], string, string]>([
     ['unknown-name', 'x', 'mend the name'],
     ['refused', 'x', 'start the member there'],
     ['silent', 'x', 'whether the machine is up'],
@@ -604,7 +604,7 @@ describe('the way there', () => {
   it('sends nobody to start a member that was replaced', () => {
     const [replaced] = strange({ kind: 'refused', text: 'x' });
     expect(replaced?.remedy).toMatch(/^all members answer at other addresses: .*take this address out of the endpoints\. Otherwise start/);
-    const trouble: Trouble = { kind: 'refused', text: 'x' };
+    const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
     const lost = findings({ visits: [...well.visits.slice(0, 2), visitOf(9, { status: undefined, trouble })] });
     expect(lost.find((f) => f.endpoint === '10.0.0.9:2379')?.remedy).toMatch(/^start/);
   });
@@ -622,15 +622,15 @@ describe('the way there', () => {
   });
 
   it('a member that serves elsewhere than it says', () => {
-    const trouble: Trouble = { kind: 'refused', text: 'x' };
+    const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
     const visits = [visitOf(1, { address: 'http://other:1' }), visitOf(2), visitOf(3), visitOf(1, { status: undefined, trouble })];
     expect(said({ visits })).toEqual(['warning refused: m1 serves, but not where it says, at 10.0.0.1:2379: x']);
   });
 
   it('several members at one URL that leads nowhere are all named', () => {
     const shared = { clientURLs: ['http://10.0.0.9:2379'] };
-    const trouble: Trouble = { kind: 'refused', text: 'x' };
-    const knocks = [2, 3].map((id): Knock => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
+    const knocks = [2, 3].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
     const visits = [visitOf(1), visitOf(9, { status: undefined, trouble, given: false })];
     expect(said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is away'))).toEqual([
       'critical refused: m2 is away, at 10.0.0.9:2379: x',
@@ -640,15 +640,15 @@ describe('the way there', () => {
 
   it('a load balancer that leads to a member which hangs, and to others', () => {
     const at = { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' };
-    const trouble: Trouble = { kind: 'failing', text: 'context deadline exceeded', isCallUnanswered: true };
+    const trouble: ProbeFailure = { kind: 'failing', text: 'context deadline exceeded', isCallUnanswered: true };
     const shared = { clientURLs: ['http://balancer:2379'] };
-    const metrics = new Metrics('etcd_server_id{server_id="2"} 1\netcd_server_has_leader 1\n');
+    const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_has_leader 1\n');
     const visits = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, at), visitOf(2, { ...at, metrics })];
     expect(said({ members: membersOf(shared, shared, shared), visits })).toEqual([
       'critical silent: balancer:2379 leads to several members, and one of them accepts connections, but does not answer: probably m3',
     ]);
     // The balancer did not lead to m2, which its peers are connected with: m3 is the one that they miss.
-    const peers = new Metrics(
+    const peers = new ScrapedMetrics(
       'etcd_server_id{server_id="1"} 1\netcd_network_active_peers{Remote="2"} 1\netcd_network_active_peers{Remote="3"} 0\n',
     );
     const two = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, { ...at, metrics: peers })];
@@ -668,7 +668,7 @@ describe('the way there', () => {
   it('nothing of a URL for clients elsewhere, beside one that works', () => {
     const clientURLs = ['http://inside:2379', `http://${host(1)}:2379`];
     const at = { endpoint: 'http://inside:2379', address: 'http://inside:2379', host: 'inside', given: false, status: undefined };
-    const from = (kind: Trouble['kind']): string[] =>
+    const from = (kind: ProbeFailure['kind']): string[] =>
       said({ members: membersOf({ clientURLs }, {}, {}), visits: [...well.visits, visitOf(1, { ...at, trouble: { kind, text: 'x' } })] });
     expect([from('unknown-name'), from('silent')]).toEqual([[], []]);
     expect(from('refused')).toEqual(['warning refused: m1 serves, but not where it says, at http://inside:2379: x']);
@@ -697,7 +697,7 @@ describe('the way there', () => {
   });
 
   it('a peer URL that leads nowhere, when this machine reaches those of the others', () => {
-    const knocks = (...doors: readonly Knock['door'][]): readonly Knock[] =>
+    const knocks = (...doors: readonly PeerPortProbe['door'][]): readonly PeerPortProbe[] =>
       doors.map((door, i) => ({ url: `http://${host(i + 1)}:2380`, door, why: 'no answer' }));
     for (const door of ['closed', 'silent'] as const) {
       const found = findings({ knocks: knocks('open', door, 'open') });
@@ -731,7 +731,7 @@ describe('the way there', () => {
   });
 
   it('certificates that end', () => {
-    const until = (days: number): Visit =>
+    const until = (days: number): EndpointProbe =>
       visitOf(1, { certificate: { fromMs: nowMs - 300 * 24 * hourMs, untilMs: nowMs + days * 24 * hourMs } });
     const about = (days: number): string[] => said({ visits: [until(days), visitOf(2), visitOf(3)] });
     expect(about(30)).toEqual([]);

@@ -1,11 +1,11 @@
 // How many voters may fail before and after a change of members.
 import { expect, it } from 'vitest';
 import type { MemberPresence } from '../../../../src/client/presence.ts';
-import type { Voting } from '../../../../src/client/spare.ts';
-import { missedBy, spareChange } from '../../../../src/commands/cluster/spare-change.ts';
+import type { QuorumParticipant } from '../../../../src/client/spare.ts';
+import { peersMissingFromSuccessor, computeFaultToleranceChange } from '../../../../src/commands/cluster/spare-change.ts';
 
 /** `+` takes part, `-` does not, `?`: nobody can tell; `l` is a learner. */
-const members = (text: string): Voting[] =>
+const members = (text: string): QuorumParticipant[] =>
   [...text].map((c) => ({ learner: c === 'l', takesPart: c === '?' ? undefined : c === '+' || c === 'l' }));
 
 it.each([
@@ -30,7 +30,7 @@ it.each([
   ['one that refuses this client is replaced', '+?-', '+-+', '0 of 3 voters may fail now, 0 of 3 afterwards', false],
   ['a stranger to the cluster', '+++', '+++', '1 of 3 voters may fail now, 1 of 3 afterwards', false],
 ])('%s: %s → %s', (_, before, after, text, isWorse) => {
-  const change = spareChange(members(before), members(after));
+  const change = computeFaultToleranceChange(members(before), members(after));
   expect(change.text).toContain(text);
   expect(change.isWorse).toBe(isWorse);
 });
@@ -47,9 +47,9 @@ it.each([
   const present = Array.from({ length: size }, (_, i) => {
     return { id: BigInt(i + 1), learner: i + 1 === size, takesPart: true, apartFrom: apartFrom(i + 1) };
   }) as unknown as MemberPresence[];
-  const found = missedBy(present[size - 1] as MemberPresence, 1n, present);
+  const found = peersMissingFromSuccessor(present[size - 1] as MemberPresence, 1n, present);
   expect(found.map((m) => Number(m.id))).toEqual(missed);
   // An old member without these connections was no better.
   const alike = present.map((m) => (m.id === 1n ? { ...m, apartFrom: apart.filter((id) => id !== 1).map(BigInt) } : m));
-  expect(missedBy(present[size - 1] as MemberPresence, 1n, alike)).toEqual([]);
+  expect(peersMissingFromSuccessor(present[size - 1] as MemberPresence, 1n, alike)).toEqual([]);
 });

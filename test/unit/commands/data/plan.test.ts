@@ -1,13 +1,13 @@
 // The plan of a command that changes many keys: in memory as long as it is small, the rest in a file, all of it in order.
 import { expect, it } from 'vitest';
-import { Plan } from '../../../../src/commands/data/plan.ts';
-import { unnamedFile } from '../../../../src/commands/process/unnamed-file.ts';
+import { KeyChangePlan } from '../../../../src/commands/data/plan.ts';
+import { openAnonymousTempFile } from '../../../../src/commands/process/unnamed-file.ts';
 
 it('many small changes do not fill the memory', () => {
   let files = 0;
-  const plan = new Plan(() => {
+  const plan = new KeyChangePlan(() => {
     files++;
-    return unnamedFile();
+    return openAnonymousTempFile();
   });
   const keys = 100_000;
   for (let i = 0; i < keys; i++) {

@@ -1,12 +1,12 @@
 // Bounds on the revisions of keys that `get` shows: equal ones choose a single revision, crossed ones are refused.
 import { expect, it } from 'vitest';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
-import { get, getRequest } from '../../../../src/commands/kv/get.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { getCommand, parseGetRequest } from '../../../../src/commands/kv/get.ts';
 
-const request = (...argv: string[]): ReturnType<typeof getRequest> => {
-  const flags = new Flags(get.flags ?? []);
+const request = (...argv: string[]): ReturnType<typeof parseGetRequest> => {
+  const flags = new ParsedFlags(getCommand.flags ?? []);
   flags.parse(argv);
-  return getRequest(flags, flags.args);
+  return parseGetRequest(flags, flags.args);
 };
 
 it.each([

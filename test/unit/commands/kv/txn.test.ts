@@ -1,7 +1,7 @@
 // Lines of a transaction: what they mean, and what is said about those that mean nothing.
 import { describe, expect, it } from 'vitest';
-import { parseCompare, parseRequest } from '../../../../src/commands/kv/txn-syntax.ts';
-import { watchLine } from '../../../../src/commands/kv/watch-request.ts';
+import { parseCompare, parseTxnRequestOp } from '../../../../src/commands/kv/txn-syntax.ts';
+import { parseWatchArgs } from '../../../../src/commands/kv/watch-request.ts';
 
 const failure = (run: () => unknown): { exit: number; text: string } => {
   try {
@@ -33,28 +33,28 @@ describe('compares', () => {
 
 describe('requests', () => {
   it('are put, get and del with their flags', () => {
-    expect(parseRequest('put a "b c" --prev-kv')).toMatchObject({ requestPut: { prevKv: true, value: Buffer.from('b c') } });
-    expect(parseRequest('get a --prefix --limit 2')).toMatchObject({ requestRange: { limit: 2, rangeEnd: Buffer.from('b') } });
-    expect(parseRequest('del a c')).toMatchObject({ requestDeleteRange: { rangeEnd: Buffer.from('c') } });
+    expect(parseTxnRequestOp('put a "b c" --prev-kv')).toMatchObject({ requestPut: { prevKv: true, value: Buffer.from('b c') } });
+    expect(parseTxnRequestOp('get a --prefix --limit 2')).toMatchObject({ requestRange: { limit: 2, rangeEnd: Buffer.from('b') } });
+    expect(parseTxnRequestOp('del a c')).toMatchObject({ requestDeleteRange: { rangeEnd: Buffer.from('c') } });
   });
 
   it('are refused in etcdctl words', () => {
-    expect(failure(() => parseRequest('put'))).toEqual({ exit: 3, text: 'invalid txn compare request: put' });
-    expect(failure(() => parseRequest('bogus k'))).toEqual({ exit: 3, text: 'invalid txn request: bogus k' });
+    expect(failure(() => parseTxnRequestOp('put'))).toEqual({ exit: 3, text: 'invalid txn compare request: put' });
+    expect(failure(() => parseTxnRequestOp('bogus k'))).toEqual({ exit: 3, text: 'invalid txn request: bogus k' });
     // Flags of our own are for command lines.
-    expect(failure(() => parseRequest('del k --dry-run')).exit).toBe(3);
+    expect(failure(() => parseTxnRequestOp('del k --dry-run')).exit).toBe(3);
   });
 });
 
 describe('watch lines', () => {
   const none = { key: '', rangeEnd: '' };
   it('take key and command apart', () => {
-    expect(watchLine(['k', 'sh', '-c', 'x'], 1, none, true)).toEqual({ args: ['k'], exec: ['sh', '-c', 'x'] });
-    expect(watchLine([], -1, { key: 'a', rangeEnd: 'c' }, false)).toEqual({ args: ['a', 'c'], exec: [] });
+    expect(parseWatchArgs(['k', 'sh', '-c', 'x'], 1, none, true)).toEqual({ args: ['k'], exec: ['sh', '-c', 'x'] });
+    expect(parseWatchArgs([], -1, { key: 'a', rangeEnd: 'c' }, false)).toEqual({ args: ['a', 'c'], exec: [] });
   });
   it('refuse what is missing or double', () => {
-    expect(failure(() => watchLine(['k'], 1, none, true)).text).toBe('bad number of arguments (found separator --, but no commands)');
-    expect(failure(() => watchLine(['k'], -1, { key: 'k', rangeEnd: '' }, false)).text).toBe(
+    expect(failure(() => parseWatchArgs(['k'], 1, none, true)).text).toBe('bad number of arguments (found separator --, but no commands)');
+    expect(failure(() => parseWatchArgs(['k'], -1, { key: 'k', rangeEnd: '' }, false)).text).toBe(
       'bad number of arguments (found conflicting environment key)',
     );
   });

@@ -1,6 +1,6 @@
 // Tables that are wider than the terminal.
 import { expect, it } from 'vitest';
-import { box, fittedBox } from '../../../../src/commands/printers/box.ts';
+import { renderBoxTable, renderFittedBoxTable } from '../../../../src/commands/printers/box.ts';
 
 const header = ['endpoint', 'id', 'is learner', 'errors'];
 const rows = [
@@ -10,21 +10,21 @@ const rows = [
 const width = (text: string): number => Math.max(...text.split('\n').map((l) => l.length));
 
 it('stay as they are where there is room, or nobody looks', () => {
-  expect(fittedBox(header, rows)).toBe(box(header, rows));
-  expect(fittedBox(header, rows, 200)).toBe(box(header, rows));
+  expect(renderFittedBoxTable(header, rows)).toBe(renderBoxTable(header, rows));
+  expect(renderFittedBoxTable(header, rows, 200)).toBe(renderBoxTable(header, rows));
 });
 
 it('lose what says nothing, are turned, and fall apart', () => {
-  const narrow = fittedBox(header, rows, 40);
+  const narrow = renderFittedBoxTable(header, rows, 40);
   expect(narrow).toContain('ENDPOINT');
   expect(narrow).not.toContain('LEARNER');
   expect(width(narrow)).toBeLessThanOrEqual(40);
   const many = ['endpoint', ...Array.from({ length: 9 }, (_, i) => `column ${i}`)];
   const long = ['a', 'b'].map((name) => [name, ...Array.from({ length: 9 }, () => 'some value')]);
-  const turned = fittedBox(many, long, 60);
+  const turned = renderFittedBoxTable(many, long, 60);
   expect(width(turned)).toBeLessThanOrEqual(60);
   expect(turned.split('\n').find((l) => l.includes('ENDPOINT'))).toMatch(/ a .* b /);
-  const apart = fittedBox(many, long, 30);
+  const apart = renderFittedBoxTable(many, long, 30);
   expect(width(apart)).toBeLessThanOrEqual(30);
   expect(apart.match(/ENDPOINT/g)).toHaveLength(2);
 });

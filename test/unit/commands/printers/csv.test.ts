@@ -1,6 +1,6 @@
 // Cells of CSV: no spreadsheet runs them, and their bytes can be had back.
 import { expect, it } from 'vitest';
-import { csvCell } from '../../../../src/commands/printers/csv.ts';
+import { formatCsvCell } from '../../../../src/commands/printers/csv.ts';
 import { random } from '../../../support/random.ts';
 
 /** As its comment says that cells are read. */
@@ -11,11 +11,11 @@ function bytesOf(cell: string): string {
 }
 
 it.each(['=1+1', ' =1', '+cmd|x', '-2+3', '@SUM(A1)', '\t=1', '\uff1d1', '"=1', '\r\n=1'])('%j stays a text', (text) => {
-  expect(csvCell(Buffer.from(text))).toMatch(/^"?'/);
+  expect(formatCsvCell(Buffer.from(text))).toMatch(/^"?'/);
 });
 
 it('numbers stay numbers', () => {
-  expect(['-5', '+1.5', '12'].map((text) => csvCell(Buffer.from(text)))).toEqual(['-5', '+1.5', '12']);
+  expect(['-5', '+1.5', '12'].map((text) => formatCsvCell(Buffer.from(text)))).toEqual(['-5', '+1.5', '12']);
 });
 
 it('every mixture comes back', () => {
@@ -24,6 +24,6 @@ it('every mixture comes back', () => {
   for (let i = 0; i < 3000; i++) {
     const text = Array.from({ length: Math.floor(next() * 5) }, () => pieces[Math.floor(next() * pieces.length)]).join('');
     const bytes = Buffer.from(text, i % 2 === 0 ? 'utf8' : 'latin1');
-    expect(bytesOf(csvCell(bytes)), JSON.stringify(text)).toBe(bytes.toString('hex'));
+    expect(bytesOf(formatCsvCell(bytes)), JSON.stringify(text)).toBe(bytes.toString('hex'));
   }
 });

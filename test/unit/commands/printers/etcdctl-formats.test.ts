@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AuthRoleAddResponse, MemberAddResponse, RangeResponse, ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import type { Kind, Kinds } from '../../../../src/commands/printers/kinds.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/kinds.ts';
 import { makePrinter, type PrintOptions } from '../../../../src/commands/printers/printer.ts';
 import { written, type Written } from '../written.ts';
 
@@ -14,18 +14,18 @@ beforeEach(() => {
 afterEach(() => {
   said.restore();
 });
-async function printed<K extends Kind>(format: string, kind: K, value: Kinds[K], more: Partial<PrintOptions> = {}): Promise<string> {
+async function printed<K extends ResponseKind>(format: string, kind: K, value: ResponsesByKind[K], more: Partial<PrintOptions> = {}): Promise<string> {
   const from = said.out.length;
   const options = { hex: false, valueOnly: false, utf8: false, page: (text: string) => void text, ...more };
   (await makePrinter(format, options, false)).print(kind, value);
   return said.out.slice(from);
 }
 
-const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: Init<Res>): Res => response.decode(response.encode(init));
+const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: MessageInit<Res>): Res => response.decode(response.encode(init));
 const header = { clusterId: 0xc1n, memberId: 0xa2n, revision: 3, raftTerm: 4 };
 const headerFields = '"ClusterID" : 193\n"MemberID" : 162\n"Revision" : 3\n"RaftTerm" : 4\n';
 const headerJson = '"cluster_id":193,"member_id":162,"revision":3,"raft_term":4';
-const pair = (n: number): Init<Kinds['get']['kvs'][0]> => ({
+const pair = (n: number): MessageInit<ResponsesByKind['get']['kvs'][0]> => ({
   key: Buffer.from(`k${n}`),
   value: Buffer.from(`v${n}`),
   createRevision: n,
@@ -80,8 +80,8 @@ const health = [
 ];
 
 const cases: readonly {
-  readonly [K in Kind]: readonly [K, Kinds[K], { readonly simple: string; readonly fields?: string; readonly json: string }];
-}[Kind][] = [
+  readonly [K in ResponseKind]: readonly [K, ResponsesByKind[K], { readonly simple: string; readonly fields?: string; readonly json: string }];
+}[ResponseKind][] = [
   [
     'get',
     get,

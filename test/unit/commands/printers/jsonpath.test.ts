@@ -1,10 +1,10 @@
 // Expressions as kubectl's users write them; the first are those of its documentation, over its example.
 import { describe, expect, it } from 'vitest';
-import { jsonPath } from '../../../../src/commands/printers/jsonpath.ts';
+import { compileJsonPath } from '../../../../src/commands/printers/jsonpath.ts';
 import { CommandError } from '../../../../src/commands/process/exit.ts';
-import { parseJson, type Tree } from '../../../../src/decode/json-text.ts';
+import { parseJsonTree, type JsonTree } from '../../../../src/decode/json-text.ts';
 
-const list = parseJson(`{
+const list = parseJsonTree(`{
   "kind": "List",
   "items": [
     {"kind":"None","metadata":{"name":"127.0.0.1","labels":{"kubernetes.io/hostname":"127.0.0.1"}},
@@ -40,7 +40,7 @@ describe('an expression', () => {
     ['.users[*].name', 'myself e2e'],
     ['{"\\u00fc {}"}', 'ü {}'],
   ])('%s', (expression, text) => {
-    expect(jsonPath(expression).whole(list)).toBe(text);
+    expect(compileJsonPath(expression).whole(list)).toBe(text);
   });
 
   it.each([
@@ -57,27 +57,27 @@ describe('an expression', () => {
     '{range .a}'.repeat(100),
     '{.a[1:2,3]}',
   ])('%s is refused', (expression) => {
-    expect(() => jsonPath(expression)).toThrow(CommandError);
+    expect(() => compileJsonPath(expression)).toThrow(CommandError);
   });
 
   it('compares numbers of any size', () => {
-    const numbers = parseJson('{"n":[{"v":12345678901234567890},{"v":5},{"v":"5"}]}');
-    expect(jsonPath('{.n[?(@.v>=12345678901234567890)]}{.n[?(@.v==5)]}{.n[?(@.v<6)]}').whole(numbers)).toBe(
+    const numbers = parseJsonTree('{"n":[{"v":12345678901234567890},{"v":5},{"v":"5"}]}');
+    expect(compileJsonPath('{.n[?(@.v>=12345678901234567890)]}{.n[?(@.v==5)]}{.n[?(@.v<6)]}').whole(numbers)).toBe(
       '{"v":12345678901234567890}{"v":5}{"v":5}',
     );
   });
 });
 
 describe('of keys as they come', () => {
-  const answer = parseJson('{"header":{"revision":7},"kvs":[{"key":"a","version":1},{"key":"b","version":2},{"version":3}],"count":3}');
-  const { kvs, ...others } = Object.fromEntries(answer as ReadonlyMap<string, Tree>);
-  const head: Tree = new Map(Object.entries(others));
+  const answer = parseJsonTree('{"header":{"revision":7},"kvs":[{"key":"a","version":1},{"key":"b","version":2},{"version":3}],"count":3}');
+  const { kvs, ...others } = Object.fromEntries(answer as ReadonlyMap<string, JsonTree>);
+  const head: JsonTree = new Map(Object.entries(others));
 
   it.each(['{.kvs[*].key}', '{.count}: {.kvs[?(@.version>1)].version}.{.header.revision}', '{range .kvs[*]}{.key}{"\\n"}{end}{.count}'])(
     '%s says the same',
     (expression) => {
-      const { whole, pairs } = jsonPath(expression);
-      const texts = (kvs as readonly Tree[]).flatMap((kv) => pairs?.pair(kv, head) ?? []);
+      const { whole, pairs } = compileJsonPath(expression);
+      const texts = (kvs as readonly JsonTree[]).flatMap((kv) => pairs?.pair(kv, head) ?? []);
       expect(`${pairs?.before(head)}${texts.join(pairs?.between)}${pairs?.after(head)}`).toBe(whole(answer));
     },
   );
@@ -85,7 +85,7 @@ describe('of keys as they come', () => {
   it.each(['{.kvs[0].key}', '{.kvs[*].key}{.kvs[*].key}', '{..key}', "{.kvs[*]['key','version']}", '{range .kvs[*]}{$.count}{end}', '{.}'])(
     '%s needs them all',
     (expression) => {
-      expect(jsonPath(expression).pairs).toBeUndefined();
+      expect(compileJsonPath(expression).pairs).toBeUndefined();
     },
   );
 });

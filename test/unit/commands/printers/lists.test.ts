@@ -1,10 +1,10 @@
 // Everything that lists, in the formats that are our own: csv, grid, jsonl and yaml.
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Kind, Kinds } from '../../../../src/commands/printers/kinds.ts';
+import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/kinds.ts';
 import { makePrinter, type PrintOptions } from '../../../../src/commands/printers/printer.ts';
 import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import fs from 'node:fs';
 import { replace } from '../../../support/command-line.ts';
 
@@ -19,7 +19,7 @@ const options = (more: Partial<PrintOptions> = {}): PrintOptions => ({
 let restore = (): void => undefined;
 afterEach(() => restore());
 
-async function printed<K extends Kind>(format: string, kind: K, value: Kinds[K], more: Partial<PrintOptions> = {}): Promise<string> {
+async function printed<K extends ResponseKind>(format: string, kind: K, value: ResponsesByKind[K], more: Partial<PrintOptions> = {}): Promise<string> {
   const parts: Buffer[] = [];
   const { writeSync } = fs;
   restore = replace(fs, {
@@ -42,7 +42,7 @@ const cells = (text: string): string[][] =>
         .map((c) => c.trim()),
     );
 
-const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: Init<Res>): Res => response.decode(response.encode(init));
+const made = <Req, Res>({ response }: MethodDef<Req, Res>, init: MessageInit<Res>): Res => response.decode(response.encode(init));
 const header = { clusterId: 1n, memberId: 2n, revision: 3, raftTerm: 4 };
 const kv = { key: Buffer.from('k'), value: Buffer.from('v'), version: 2, createRevision: 5, modRevision: 6, lease: 255n };
 
@@ -86,7 +86,7 @@ const status = made(Maintenance.status, {
   downgradeInfo: { enabled: true, targetVersion: '3.6' },
 });
 
-type Case = { [K in Kind]: readonly [K, Kinds[K], string, readonly (readonly string[])[]] }[Kind];
+type Case = { [K in ResponseKind]: readonly [K, ResponsesByKind[K], string, readonly (readonly string[])[]] }[ResponseKind];
 const cases: readonly Case[] = [
   [
     'memberList',

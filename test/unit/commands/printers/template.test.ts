@@ -1,10 +1,10 @@
 // Templates as Go's text/template runs them, over a JSON answer.
 import { expect, it } from 'vitest';
-import { goTemplate } from '../../../../src/commands/printers/template.ts';
+import { compileGoTemplate } from '../../../../src/commands/printers/template.ts';
 import { CommandError } from '../../../../src/commands/process/exit.ts';
-import { parseJson, type Tree } from '../../../../src/decode/json-text.ts';
+import { parseJsonTree, type JsonTree } from '../../../../src/decode/json-text.ts';
 
-const answer = parseJson(
+const answer = parseJsonTree(
   '{"header":{"revision":7},"kvs":[{"key":"a","version":1,"value":{"port":80}},{"key":"b","version":2,"value":"x"}],"count":2,"id":12345678901234567890,"none":[],"no":false}',
 );
 
@@ -27,7 +27,7 @@ it.each([
   ['{{if gt (len .kvs) 1}}many{{end}}{{eq .count 5 2}}', 'manytrue'],
   ['{{range $k, $v := .header}}{{$k}}{{$v}}{{end}}', 'revision7'],
 ])('%s', (template, text) => {
-  expect(goTemplate(template).whole(answer)).toBe(text);
+  expect(compileGoTemplate(template).whole(answer)).toBe(text);
 });
 
 it.each([
@@ -45,19 +45,19 @@ it.each([
   '{{"\\z"}}',
   '{{if .a}}'.repeat(100),
 ])('%s is refused', (template) => {
-  expect(() => goTemplate(template)).toThrow(CommandError);
+  expect(() => compileGoTemplate(template)).toThrow(CommandError);
 });
 
 it.each(['{{index .kvs 9}}', '{{len 5}}', '{{range .count}}{{end}}', '{{$x}}', '{{printf "%z" 1}}'])('%s fails as it runs', (template) => {
-  expect(() => goTemplate(template).whole(answer)).toThrow(CommandError);
+  expect(() => compileGoTemplate(template).whole(answer)).toThrow(CommandError);
 });
 
 it('says the same of keys as they come', () => {
-  const { kvs, ...others } = Object.fromEntries(answer as ReadonlyMap<string, Tree>);
-  const head: Tree = new Map(Object.entries(others));
-  const { whole, pairs } = goTemplate('{{.count}}:{{range .kvs}}{{if .version}}{{.key}}\n{{end}}{{end}}{{.header.revision}}');
-  const texts = (kvs as readonly Tree[]).map((kv) => pairs?.pair(kv, head));
+  const { kvs, ...others } = Object.fromEntries(answer as ReadonlyMap<string, JsonTree>);
+  const head: JsonTree = new Map(Object.entries(others));
+  const { whole, pairs } = compileGoTemplate('{{.count}}:{{range .kvs}}{{if .version}}{{.key}}\n{{end}}{{end}}{{.header.revision}}');
+  const texts = (kvs as readonly JsonTree[]).map((kv) => pairs?.pair(kv, head));
   expect(`${pairs?.before(head)}${texts.join('')}${pairs?.after(head)}`).toBe(whole(answer));
   for (const all of ['{{range .kvs}}{{$.count}}{{end}}', '{{len .kvs}}{{range .kvs}}{{end}}', '{{range .kvs}}{{else}}none{{end}}', '{{.}}'])
-    expect(goTemplate(all).pairs).toBeUndefined();
+    expect(compileGoTemplate(all).pairs).toBeUndefined();
 });

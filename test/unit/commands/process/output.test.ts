@@ -1,7 +1,7 @@
 // Standard output and input as pipes and terminals are: full for a while, closed early, in pieces that end anywhere.
 import fs from 'node:fs';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Collected, outputDone, outputRoom, stderr, stdout } from '../../../../src/commands/process/output.ts';
+import { BufferedStdout, drainStdout, waitForStdoutCapacity, writeStderr, writeStdout } from '../../../../src/commands/process/output.ts';
 import { freshInput, replace } from '../../../support/command-line.ts';
 
 const errno = (code: string): Error => Object.assign(new Error(`${code}: it failed`), { code });
@@ -12,7 +12,7 @@ function stand(parts: Partial<typeof fs>): void {
   restore = replace(fs, parts);
 }
 afterEach(async () => {
-  await outputDone().catch(() => undefined);
+  await drainStdout().catch(() => undefined);
   restore();
   vi.restoreAllMocks();
 });
@@ -42,27 +42,27 @@ function pipe(most: number, answers: (string | undefined)[] = []): { text(fd?: n
 describe('what is written at once', () => {
   it('is written whole, however little is taken at a time', () => {
     const out = pipe(3, [undefined, 'EAGAIN', undefined, 'EAGAIN', 'EAGAIN']);
-    stdout('one two three ü');
-    stderr(Buffer.from('an error'));
+    writeStdout('one two three ü');
+    writeStderr(Buffer.from('an error'));
     expect([out.text(), out.text(2)]).toEqual(['one two three ü', 'an error']);
   });
 
   it('fails with a full disk, and ends the program when the reader went away', () => {
     pipe(100, ['ENOSPC', 'EPIPE']);
-    expect(() => stdout('x')).toThrow(expect.objectContaining({ exit: 1, message: 'write standard output: ENOSPC: it failed' }) as Error);
+    expect(() => writeStdout('x')).toThrow(expect.objectContaining({ exit: 1, message: 'write standard output: ENOSPC: it failed' }) as Error);
     vi.spyOn(process, 'exit').mockImplementation((code): never => {
       throw new Error(`exit ${code}`);
     });
-    expect(() => stdout('x')).toThrow('exit 141');
+    expect(() => writeStdout('x')).toThrow('exit 141');
   });
 
   it('is collected into large writes', () => {
     const out = pipe(1e9);
-    const collected = new Collected();
-    collected.text('a'.repeat(Collected.bytesMax - 1));
+    const collected = new BufferedStdout();
+    collected.text('a'.repeat(BufferedStdout.bytesMax - 1));
     expect(out.text()).toBe('');
     collected.bytes(Buffer.from('b'));
-    expect(out.text()).toHaveLength(Collected.bytesMax);
+    expect(out.text()).toHaveLength(BufferedStdout.bytesMax);
     collected.text('c');
     collected.flush();
     collected.flush();
@@ -73,15 +73,15 @@ describe('what is written at once', () => {
 describe('what is written while the program goes on', () => {
   it('comes in order, and is whole when it is done', async () => {
     const out = pipe(4, [undefined, 'EAGAIN']);
-    await outputRoom();
-    stdout('first ');
-    stdout('');
-    stdout('second');
+    await waitForStdoutCapacity();
+    writeStdout('first ');
+    writeStdout('');
+    writeStdout('second');
     expect(out.text()).toBe('');
-    await outputDone();
+    await drainStdout();
     expect(out.text()).toBe('first second');
     // From then on at once again.
-    stdout('!');
+    writeStdout('!');
     expect(out.text()).toBe('first second!');
   });
 
@@ -92,26 +92,26 @@ describe('what is written while the program goes on', () => {
       write: ((_fd: number, bytes: Uint8Array, done: (error: null, n: number) => void) =>
         waiting.push(() => done(null, bytes.length))) as unknown as typeof fs.write,
     });
-    await outputRoom();
-    stdout(large.subarray(1));
-    await outputRoom();
-    stdout('x');
+    await waitForStdoutCapacity();
+    writeStdout(large.subarray(1));
+    await waitForStdoutCapacity();
+    writeStdout('x');
     let room = false;
-    const more = outputRoom().then(() => (room = true));
+    const more = waitForStdoutCapacity().then(() => (room = true));
     await new Promise((resolve) => setImmediate(resolve));
     expect([room, waiting.length]).toEqual([false, 1]);
     waiting.shift()?.();
     await more;
     waiting.shift()?.();
-    await outputDone();
+    await drainStdout();
   });
 
   it('fails for who waits, and for who is done', async () => {
     pipe(100, ['ENOSPC']);
-    await outputRoom();
-    stdout('x');
-    await expect(outputDone()).rejects.toMatchObject({ exit: 1, message: 'write standard output: ENOSPC: it failed' });
-    await outputDone();
+    await waitForStdoutCapacity();
+    writeStdout('x');
+    await expect(drainStdout()).rejects.toMatchObject({ exit: 1, message: 'write standard output: ENOSPC: it failed' });
+    await drainStdout();
   });
 });
 

@@ -1,14 +1,14 @@
 // Flags with which no gRPC proxy can start.
 import { expect, it } from 'vitest';
-import { Flags } from '../../../../src/commands/cli/flags.ts';
-import { grpcProxy } from '../../../../src/commands/proxy/commands.ts';
-import { checkFlags } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { grpcProxyCommand } from '../../../../src/commands/proxy/commands.ts';
+import { checkGrpcProxyFlags } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
 
 const check = (...argv: string[]): string => {
-  const flags = new Flags(grpcProxy.commands?.[0]?.flags ?? []);
+  const flags = new ParsedFlags(grpcProxyCommand.commands?.[0]?.flags ?? []);
   flags.parse(argv);
   try {
-    checkFlags(flags);
+    checkGrpcProxyFlags(flags);
     return 'taken';
   } catch (error) {
     return (error as Error).message;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { explainConfig } from '../../../../src/commands/server/check-config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
-import { parseYamlText } from '../../../../src/server/config/yaml-text.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { parseConfigYaml } from '../../../../src/server/config/yaml-text.ts';
 
 function explain(argv: readonly string[], env: Record<string, string> = {}, file = ''): string {
-  const options = readOptions({ argv, env, readFile: () => file, parseYaml: parseYamlText });
+  const options = readServerOptions({ argv, env, readFile: () => file, parseYaml: parseConfigYaml });
   return explainConfig(options, { argv, env });
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkQuota } from '../../../../src/commands/server/join-quota.ts';
+import { checkJoinQuota } from '../../../../src/commands/server/join-quota.ts';
 
 const gib = 2 ** 30;
 
@@ -12,5 +12,5 @@ it.each([
   ['the same as that of a full cluster', 8 * gib, 9 * gib, 8 * gib, undefined],
   ['no limit', -1, 3 * gib, 8 * gib, undefined],
 ])('a quota that is %s', (_what, own, dbSize, dbSizeQuota, kind) => {
-  expect(checkQuota(own, { dbSize, dbSizeQuota })?.kind).toBe(kind);
+  expect(checkJoinQuota(own, { dbSize, dbSizeQuota })?.kind).toBe(kind);
 });

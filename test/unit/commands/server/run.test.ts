@@ -2,11 +2,11 @@
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
-import { exitCodeOf, runServer, stopText } from '../../../../src/commands/server/run.ts';
+import { serverExitCode, runServer, fatalStopMessage } from '../../../../src/commands/server/run.ts';
 import { ExitCode } from '../../../../src/host/process.ts';
-import { TokenOptionsError } from '../../../../src/server/auth/token-options.ts';
+import { AuthTokenOptionsError } from '../../../../src/server/auth/token-options.ts';
 import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
-import { DataDirBusy, DataRefused } from '../../../../src/server/bootstrap/data-dir.ts';
+import { DataDirLockedError, UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { replace } from '../../../support/command-line.ts';
 
@@ -82,24 +82,24 @@ it.each<readonly [readonly string[], NodeJS.ProcessEnv, number, string]>([
 
 describe('the exit code', () => {
   it.each<readonly [string, unknown, number]>([
-    ['refused data', new DataRefused('x'), ExitCode.DataRefused],
+    ['refused data', new UnusableDataError('x'), ExitCode.DataRefused],
     ['a damaged log', new WalError('corrupt', 'x', { path: '/a' }), ExitCode.DataRefused],
     ['a log in use', new WalError('locked', 'x', { path: '/a' }), ExitCode.Startup],
     ['a full disk', new DiskError({ code: 'ENOSPC', op: 'write', path: '/a' }), ExitCode.Disk],
-    ['a directory in use', new DataDirBusy('x'), ExitCode.Startup],
+    ['a directory in use', new DataDirLockedError('x'), ExitCode.Startup],
     ['a cluster that there is not', new BootstrapError('x'), ExitCode.Startup],
-    ['bad token options', new TokenOptionsError('x'), ExitCode.Startup],
+    ['bad token options', new AuthTokenOptionsError('x'), ExitCode.Startup],
     ['a port that is taken', Object.assign(new Error('x'), { syscall: 'listen' }), ExitCode.Startup],
     ['another error of the system', Object.assign(new Error('x'), { syscall: 'connect' }), ExitCode.Internal],
     ['a mistake of the program', new TypeError('x'), ExitCode.Internal],
     ['what is no error', { syscall: 'listen' }, ExitCode.Internal],
   ])('of %s', (_what, error, code) => {
-    expect(exitCodeOf(error)).toBe(code);
+    expect(serverExitCode(error)).toBe(code);
   });
 });
 
 it('a member that stops because its disk is full says so', () => {
-  const stopped = (code: string): string => stopText(new DiskError({ code, op: 'write', path: '/data/wal' }));
+  const stopped = (code: string): string => fatalStopMessage(new DiskError({ code, op: 'write', path: '/data/wal' }));
   expect(stopped('ENOSPC')).toMatch(/its disk is full. Free some space there/);
   expect(stopped('EIO')).toMatch(/it cannot go on/);
 });

@@ -4,8 +4,8 @@ import { fc } from '../property.ts';
 import { humanBytes } from '../../../../src/base/human-bytes.ts';
 import { formatDuration } from '../../../../src/base/duration.ts';
 import { parseDuration, parseInt64 } from '../../../../src/commands/text/go-numbers.ts';
-import { fromBytes, hexText, quote, toBytes } from '../../../../src/commands/text/quote.ts';
-import { splitLine, unquote } from '../../../../src/commands/cli/words.ts';
+import { bytesToArgument, formatHexEscapes, quote, argumentToBytes } from '../../../../src/commands/text/quote.ts';
+import { splitLineIntoWords, unquoteWord } from '../../../../src/commands/cli/words.ts';
 
 describe('numbers', () => {
   it('durations', () => {
@@ -36,13 +36,13 @@ describe('bytes', () => {
     expect(quote('a"\\\n\x7f')).toBe('"a\\"\\\\\\n\\x7f"');
     expect(quote(Buffer.from([0xff, 0x61, 0xe2, 0x82, 0xac]))).toBe('"\\xffa€"');
     expect(quote('\u00a0\u{e0001}')).toBe('"\\u00a0\\U000e0001"');
-    expect(hexText(Buffer.from([0, 255]))).toBe('\\x00\\xff');
+    expect(formatHexEscapes(Buffer.from([0, 255]))).toBe('\\x00\\xff');
   });
 
   it('survive the way through a string, whatever they are', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
-        expect([...toBytes(fromBytes(bytes))]).toEqual([...bytes]);
+        expect([...argumentToBytes(bytesToArgument(bytes))]).toEqual([...bytes]);
       }),
     );
   });
@@ -50,7 +50,7 @@ describe('bytes', () => {
   it('survive quoting', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
-        expect([...toBytes(unquote(quote(bytes)))]).toEqual([...bytes]);
+        expect([...argumentToBytes(unquoteWord(quote(bytes)))]).toEqual([...bytes]);
       }),
     );
   });
@@ -58,8 +58,8 @@ describe('bytes', () => {
 
 describe('words', () => {
   it('are split at blanks, grouped by quotes', () => {
-    expect(splitLine('put "a b" \'c "d\' e"f \t --prev-kv')).toEqual(['put', 'a b', 'c "d', 'e"f', '--prev-kv']);
-    expect(splitLine('  ')).toEqual([]);
-    expect([...toBytes(splitLine('"\\xff\\x00"')[0] ?? '')]).toEqual([255, 0]);
+    expect(splitLineIntoWords('put "a b" \'c "d\' e"f \t --prev-kv')).toEqual(['put', 'a b', 'c "d', 'e"f', '--prev-kv']);
+    expect(splitLineIntoWords('  ')).toEqual([]);
+    expect([...argumentToBytes(splitLineIntoWords('"\\xff\\x00"')[0] ?? '')]).toEqual([255, 0]);
   });
 });

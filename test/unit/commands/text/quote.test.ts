@@ -1,7 +1,7 @@
 // Where a character of UTF-8 ends, and what of it a terminal may see.
 import { describe, expect, it } from 'vitest';
-import { runeLength } from '../../../../src/base/go-escapes.ts';
-import { forTerminal, fromBytes, isText, printable, quote, toBytes } from '../../../../src/commands/text/quote.ts';
+import { utf8RuneLength } from '../../../../src/base/go-escapes.ts';
+import { escapeBytesForTerminal, bytesToArgument, isValidUtf8, quoteIfUnprintable, quote, argumentToBytes } from '../../../../src/commands/text/quote.ts';
 
 const bytes = (hex: string): Uint8Array => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 
@@ -35,20 +35,20 @@ describe('a character', () => {
     ['f4 90 80 80', 0],
     ['f5 80 80 80', 0],
   ])('%s has so many bytes: %d', (hex, length) => {
-    expect(runeLength(bytes(hex), 0)).toBe(length);
-    expect(isText(bytes(hex))).toBe(length > 0);
-    expect([...toBytes(fromBytes(bytes(hex)))]).toEqual([...bytes(hex)]);
+    expect(utf8RuneLength(bytes(hex), 0)).toBe(length);
+    expect(isValidUtf8(bytes(hex))).toBe(length > 0);
+    expect([...argumentToBytes(bytesToArgument(bytes(hex)))]).toEqual([...bytes(hex)]);
   });
 
   it('is looked for where it is said to begin', () => {
-    expect([0, 1, 3].map((i) => runeLength(bytes('61 c3 bc 62'), i))).toEqual([1, 2, 1]);
-    expect(isText(bytes('61 ff'))).toBe(false);
+    expect([0, 1, 3].map((i) => utf8RuneLength(bytes('61 c3 bc 62'), i))).toEqual([1, 2, 1]);
+    expect(isValidUtf8(bytes('61 ff'))).toBe(false);
   });
 });
 
 it('is quoted only where it does not print', () => {
-  for (const text of ['a b', 'ü', '€', '😀', '~', '{"x":"a\\nb"}', '\\', 'say "hi"']) expect(printable(toBytes(text))).toBe(text);
-  expect(['\x1f', '\x7f', '"', '"a"', '\u00a0', '\ue000'].map((t) => printable(toBytes(t)))).toEqual([
+  for (const text of ['a b', 'ü', '€', '😀', '~', '{"x":"a\\nb"}', '\\', 'say "hi"']) expect(quoteIfUnprintable(argumentToBytes(text))).toBe(text);
+  expect(['\x1f', '\x7f', '"', '"a"', '\u00a0', '\ue000'].map((t) => quoteIfUnprintable(argumentToBytes(t)))).toEqual([
     '"\\x1f"',
     '"\\x7f"',
     '"\\""',
@@ -60,7 +60,7 @@ it('is quoted only where it does not print', () => {
 });
 
 it('what would move the cursor of a terminal is shown', () => {
-  const shown = (text: string): string => Buffer.from(forTerminal(Buffer.from(text))).toString();
+  const shown = (text: string): string => Buffer.from(escapeBytesForTerminal(Buffer.from(text))).toString();
   expect(shown('a\tb\nü€')).toBe('a\tb\nü€');
   expect(shown('\x1b[2J\r\0\x08\x0b\x7f\u009b\u0080')).toBe('\\x1b[2J\\x0d\\x00\\x08\\x0b\\x7f\\xc2\\x9b\\xc2\\x80');
   expect(shown('\u00a0')).toBe('\u00a0');

@@ -1,7 +1,7 @@
 // How the page shows bytes: no character hides, acts, or turns round what stands beside it.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { behindPrefix, below, compare, fromBytes, plainText, toBytes } from '../../../../src/console/page/bytes.ts';
+import { stripKeyPrefix, jsonPrefixRange, compareJsonBytes, encodeJsonBytes, toDisplayString, decodeJsonBytes } from '../../../../src/console/page/bytes.ts';
 import { prefixEnd } from '../../../../src/base/bytes.ts';
 
 describe('bytes in the page', () => {
@@ -21,21 +21,21 @@ describe('bytes in the page', () => {
     ['👩\u200c👧', '👩\\u200c👧'],
     ['\u200d\u200d', '\\u200d\\u200d'],
   ])('%j is shown as %s', (text, shown) => {
-    expect(plainText(text)).toBe(shown);
+    expect(toDisplayString(text)).toBe(shown);
   });
 
   it('come back as they went, in their order, with the ends of their ranges', () => {
     const bytes = fc.uint8Array({ maxLength: 6 });
     fc.assert(
       fc.property(bytes, bytes, (a, b) => {
-        expect(toBytes(fromBytes(a))).toEqual(a);
-        expect(Math.sign(compare(fromBytes(a), fromBytes(b)))).toBe(Buffer.compare(a, b));
+        expect(decodeJsonBytes(encodeJsonBytes(a))).toEqual(a);
+        expect(Math.sign(compareJsonBytes(encodeJsonBytes(a), encodeJsonBytes(b)))).toBe(Buffer.compare(a, b));
         const whole = new Uint8Array([...a, ...b]);
-        expect(toBytes(behindPrefix(fromBytes(whole), fromBytes(a)))).toEqual(b);
-        const end = below(fromBytes(a)).end;
+        expect(decodeJsonBytes(stripKeyPrefix(encodeJsonBytes(whole), encodeJsonBytes(a)))).toEqual(b);
+        const end = jsonPrefixRange(encodeJsonBytes(a)).end;
         const expected = prefixEnd(a);
         if (expected.length === 1 && expected[0] === 0) expect(end).toBeUndefined();
-        else expect(end === undefined ? undefined : [...toBytes(end)]).toEqual([...expected]);
+        else expect(end === undefined ? undefined : [...decodeJsonBytes(end)]).toEqual([...expected]);
       }),
       { seed: 23, numRuns: 1_000 },
     );

@@ -1,7 +1,7 @@
 // What the page says is different between two texts.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { difference, type DiffRow } from '../../../../src/console/page/difference.ts';
+import { diffTexts, type DiffRow } from '../../../../src/console/page/difference.ts';
 
 /** A row with its changed words in brackets. */
 const read = (rows: readonly DiffRow[]): readonly string[] =>
@@ -10,7 +10,7 @@ const read = (rows: readonly DiffRow[]): readonly string[] =>
 describe('a difference', () => {
   it('marks the words that changed, in lines that stayed otherwise', () => {
     const before = '{\n  "requests": 600,\n  "burst": 20,\n  "paths": []\n}';
-    expect(read(difference(before, before.replace('20', '50')))).toEqual([
+    expect(read(diffTexts(before, before.replace('20', '50')))).toEqual([
       ' {',
       ' ' + '  "requests": 600,',
       '-  "burst": [20],',
@@ -23,7 +23,7 @@ describe('a difference', () => {
   it('leaves out what is far from any change', () => {
     const lines = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const after = lines.with(50, 'line fifty');
-    expect(read(difference(lines.join('\n'), after.join('\n')))).toEqual([
+    expect(read(diffTexts(lines.join('\n'), after.join('\n')))).toEqual([
       '⋮',
       ' line 47',
       ' line 48',
@@ -38,21 +38,21 @@ describe('a difference', () => {
   });
 
   it('divides no emoji', () => {
-    expect(read(difference('mood: 😀 today', 'mood: 😁 today'))).toEqual(['-mood: [😀] today', '+mood: [😁] today']);
+    expect(read(diffTexts('mood: 😀 today', 'mood: 😁 today'))).toEqual(['-mood: [😀] today', '+mood: [😁] today']);
   });
 
   it('shows where a long line changed, and a line end at the end', () => {
     const long = 'word '.repeat(100_000);
-    const rows = read(difference(`${long}one ${long}`, `${long}two ${long}`));
+    const rows = read(diffTexts(`${long}one ${long}`, `${long}two ${long}`));
     expect(rows.map((r) => r.replace(/(word ?)+/g, '')).join('\n')).toBe('-…[one] …\n+…[two] …');
-    expect(read(difference('same', 'same\n'))).toEqual(['-same', '+same[⏎]']);
-    const [other] = read(difference('a'.repeat(1_000_000), 'b'.repeat(1_000_000)));
+    expect(read(diffTexts('same', 'same\n'))).toEqual(['-same', '+same[⏎]']);
+    const [other] = read(diffTexts('a'.repeat(1_000_000), 'b'.repeat(1_000_000)));
     expect(other?.length).toBeLessThan(3_000);
   });
 
   it('has each line of a long list of which nothing is left', () => {
     const list = (first: number): string => Array.from({ length: 150_000 }, (_, i) => `${first + i}\n`).join('');
-    expect(difference(list(100_000), list(300_000))).toHaveLength(300_000);
+    expect(diffTexts(list(100_000), list(300_000))).toHaveLength(300_000);
   });
 
   it('has every line of both sides, when they are short', () => {
@@ -61,7 +61,7 @@ describe('a difference', () => {
       .map((lines) => lines.map((l) => `${l}\n`).join(''));
     fc.assert(
       fc.property(text, text, (before, after) => {
-        const rows = difference(before, after);
+        const rows = diffTexts(before, after);
         if (rows.some((r) => r.sign === '⋮')) return;
         const side = (left: '+' | '-'): string =>
           rows.flatMap((r) => (r.sign === left ? [] : [`${r.pieces.map((p) => p.text).join('')}\n`])).join('');

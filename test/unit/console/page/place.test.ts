@@ -2,10 +2,10 @@
 import { expect, it, vi } from 'vitest';
 
 vi.stubGlobal('location', { hash: '', pathname: '/' });
-const { hashOf, placeOf } = await import('../../../../src/console/page/place.ts');
+const { formatRouteHash, parseRouteHash } = await import('../../../../src/console/page/place.ts');
 
 it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79' }, undefined])('lead back to %j', (key) => {
-  expect(placeOf(hashOf({ view: 'keys', key }))).toEqual({ view: 'keys', key });
+  expect(parseRouteHash(formatRouteHash({ view: 'keys', key }))).toEqual({ view: 'keys', key });
 });
 
 it.each([
@@ -17,5 +17,5 @@ it.each([
   ['#keys/50%', 'keys', '50%'],
   ['#keys//50%', 'keys', '/50%'],
 ])('%s is %s at %s', (hash, view, key) => {
-  expect(placeOf(hash)).toEqual({ view, key });
+  expect(parseRouteHash(hash)).toEqual({ view, key });
 });

@@ -1,8 +1,8 @@
 // The tree against answers and changes that arrive in any order: it ends up showing what the store has.
 import fc from 'fast-check';
 import { beforeEach, expect, it } from 'vitest';
-import type { Answer, Change, FeedLine, FolderPage, JsonRange, Me } from '../../../../src/console/protocol.ts';
-import { TreeModel, type TreeSource } from '../../../../src/console/page/tree-model.ts';
+import type { ConsoleResponse, FeedKeyChange, FeedMessage, PrefixListPage, JsonKeyRange, CurrentUserInfo } from '../../../../src/console/protocol.ts';
+import { KeyTreeModel, type KeyTreeDataSource } from '../../../../src/console/page/tree-model.ts';
 import { nextTurn } from '../../../support/wait.mjs';
 
 /** A store that keeps its past, so that an answer may be as old as it likes. */
@@ -13,13 +13,13 @@ class Past {
     return this.states.length - 1;
   }
 
-  keysAt(revision: number, { start, end }: JsonRange): string[] {
+  keysAt(revision: number, { start, end }: JsonKeyRange): string[] {
     return [...(this.states[revision] ?? [])]
       .filter((key) => key >= (start as string) && (end === undefined || key < (end as string)))
       .sort();
   }
 
-  toggle(key: string): Change {
+  toggle(key: string): FeedKeyChange {
     const keys = new Set(this.states.at(-1));
     const type = keys.delete(key) ? 'delete' : 'put';
     if (type === 'put') keys.add(key);
@@ -28,7 +28,7 @@ class Past {
   }
 }
 
-const me: Me = {
+const me: CurrentUserInfo = {
   user: '',
   needsLogin: false,
   readOnly: false,
@@ -50,8 +50,8 @@ function later<T>(answer: T): Promise<T> {
   return new Promise((resolve) => answers.push(() => resolve(answer)));
 }
 
-const source: TreeSource = {
-  folder({ within, prefix }): Promise<FolderPage> {
+const source: KeyTreeDataSource = {
+  folder({ within, prefix }): Promise<PrefixListPage> {
     const { revision } = past;
     const names = past.keysAt(revision, within).map((key) => {
       const cut = key.indexOf('/', (prefix as string).length);
@@ -59,7 +59,7 @@ const source: TreeSource = {
     });
     return later({ revision, entries: [...new Set(names)].map((key) => (key.endsWith('/') ? { key, folder: true } : { key })) });
   },
-  counts({ ranges }): Promise<Answer<'counts'>> {
+  counts({ ranges }): Promise<ConsoleResponse<'counts'>> {
     const { revision } = past;
     return later({ counts: ranges.map((range) => ({ keys: past.keysAt(revision, range).length, revision })) });
   },
@@ -73,14 +73,14 @@ beforeEach(() => {
   time = 0;
 });
 
-const line = (changes: readonly Change[], more: Partial<FeedLine> = {}): FeedLine => ({
+const line = (changes: readonly FeedKeyChange[], more: Partial<FeedMessage> = {}): FeedMessage => ({
   revision: past.revision,
   changes,
   skipped: 0,
   ...more,
 });
 /** Answers everything that is asked, and what is asked then. */
-async function answerAll(model: TreeModel): Promise<void> {
+async function answerAll(model: KeyTreeModel): Promise<void> {
   for (let quiet = 0; quiet < 3; quiet++) {
     if (answers.length > 0) quiet = 0;
     for (const answer of answers.splice(0)) answer();
@@ -90,20 +90,20 @@ async function answerAll(model: TreeModel): Promise<void> {
   }
 }
 /** What the view asks for when it draws all rows. */
-function look(model: TreeModel): void {
+function look(model: KeyTreeModel): void {
   void model.count(model.rows.flatMap((r) => (r.kind === 'node' ? [r.node] : [])));
   model.refresh(model.rows);
 }
-const shown = (model: TreeModel): unknown[] =>
+const shown = (model: KeyTreeModel): unknown[] =>
   model.rows.flatMap(({ kind, node }) => (kind === 'node' && node.parent !== undefined ? [[node.key, node.count]] : []));
 
 it('a change that is older than the answer changes nothing', async () => {
   past.toggle('team/keep');
   past.toggle('team/tmp');
   const late = past.toggle('team/tmp');
-  const model = new TreeModel(me, '/', source);
+  const model = new KeyTreeModel(me, '/', source);
   await answerAll(model);
-  model.hear(line([late]));
+  model.applyFeedMessage(line([late]));
   await answerAll(model);
   expect(shown(model)).toEqual([
     ['team/', 1],
@@ -113,7 +113,7 @@ it('a change that is older than the answer changes nothing', async () => {
 
 it('a folder of which a role allows a part is opened for this part', async () => {
   for (const key of ['team/a', 'team/b', 'team/z']) past.toggle(key);
-  const model = new TreeModel({ ...me, roots: [{ start: 'team/a', end: 'team/c' }] }, '/', source);
+  const model = new KeyTreeModel({ ...me, roots: [{ start: 'team/a', end: 'team/c' }] }, '/', source);
   await answerAll(model);
   expect(shown(model)).toEqual([
     ['team/', 2],
@@ -132,9 +132,9 @@ it('shows what there is, whatever comes first', async () => {
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
       past = new Past();
       answers = [];
-      const model = new TreeModel(me, '/', source);
-      let untold: Change[] = [];
-      const tell = (): void => model.hear(line(untold.splice(0)));
+      const model = new KeyTreeModel(me, '/', source);
+      let untold: FeedKeyChange[] = [];
+      const tell = (): void => model.applyFeedMessage(line(untold.splice(0)));
       for (const one of steps) {
         if (one.what === 'write') untold.push(past.toggle(one.key));
         else if (one.what === 'tell') tell();
@@ -158,12 +158,12 @@ it('shows what there is, whatever comes first', async () => {
 
 it('reads again what it was not told', async () => {
   past.toggle('a');
-  const model = new TreeModel(me, '/', source);
+  const model = new KeyTreeModel(me, '/', source);
   await answerAll(model);
   past.toggle('a');
   past.toggle('b');
   time = 1e9;
-  model.hear(line([], { skipped: 2 }));
+  model.applyFeedMessage(line([], { skipped: 2 }));
   await answerAll(model);
   expect(shown(model)).toEqual([['b', undefined]]);
 });

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { applyChange, simpleChange } from '../../../../src/raft/confchange/changer.ts';
-import { confStateOf, configProblem, isJoint, type Config } from '../../../../src/raft/confchange/config.ts';
-import { restoreConfig } from '../../../../src/raft/confchange/restore.ts';
+import { applyChangeToConfig, applySimpleConfChange } from '../../../../src/raft/confchange/changer.ts';
+import { configToConfState, validateMembershipConfig, isJointConfig, type MembershipConfig } from '../../../../src/raft/confchange/config.ts';
+import { configFromConfState } from '../../../../src/raft/confchange/restore.ts';
 import { equalConfState } from '../../../support/conf-state.ts';
 import type { ConfChangeV2, ConfState } from '../../../../src/raft/types.ts';
 import { confStateWith, voters } from '../support.ts';
@@ -10,8 +10,8 @@ import { confStateWith, voters } from '../support.ts';
 const [add, remove, update, learner] = [0, 1, 2, 3];
 const [auto, implicit, explicit] = [0, 1, 2];
 
-function config(state: ConfState): Config {
-  const { config } = restoreConfig(state);
+function config(state: ConfState): MembershipConfig {
+  const { config } = configFromConfState(state);
   if (config === undefined) throw new TypeError('a bad configuration');
   return config;
 }
@@ -21,8 +21,8 @@ function change(transition: number, ...changes: [number, number][]): ConfChangeV
 }
 
 function result(state: ConfState, c: ConfChangeV2): ConfState | string {
-  const changed = applyChange(config(state), c);
-  return changed.config === undefined ? changed.refused : confStateOf(changed.config);
+  const changed = applyChangeToConfig(config(state), c);
+  return changed.config === undefined ? changed.refused : configToConfState(changed.config);
 }
 
 test.each<[string, ConfState, ConfChangeV2, Partial<ConfState>]>([
@@ -140,8 +140,8 @@ test.each<[string, [number, number][], ConfState | undefined]>([
     confStateWith({ voters: [1n, 2n], learners: [3n, 4n] }),
   ],
 ])('a change without a joint configuration moves one voter at most: %s', (_, changes, expected) => {
-  const { config: next, refused } = simpleChange(config(voters(1, 2)), change(auto, ...changes).changes);
-  expect(next && confStateOf(next)).toEqual(expected);
+  const { config: next, refused } = applySimpleConfChange(config(voters(1, 2)), change(auto, ...changes).changes);
+  expect(next && configToConfState(next)).toEqual(expected);
   expect(refused).toBe(expected === undefined ? 'more than one voter changed without a joint configuration' : undefined);
 });
 
@@ -154,7 +154,7 @@ test.each<[string, Partial<ConfState>]>([
   ['learners and no voters', { learners: [1n] }],
   ['an outgoing half and no incoming one', { votersOutgoing: [1n] }],
 ])('does not restore: %s', (_name, state) => {
-  expect(restoreConfig(confStateWith(state)).config).toBeUndefined();
+  expect(configFromConfState(confStateWith(state)).config).toBeUndefined();
 });
 
 /** Every majority of one set meets every majority of the other. */
@@ -173,14 +173,14 @@ test('random changes: configurations stay sound, restore, and their quorums meet
     let current = config(voters(1, 2, 3));
     for (let step = 0; step < 60; step++) {
       const changes = Array.from({ length: random.u32() % 4 }, (): [number, number] => [random.u32() % 4, 1 + (random.u32() % 7)]);
-      const { config: next } = applyChange(current, change(random.u32() % 3, ...changes));
+      const { config: next } = applyChangeToConfig(current, change(random.u32() % 3, ...changes));
       if (next === undefined) continue;
-      expect(configProblem(next)).toBeUndefined();
-      const state = confStateOf(next);
-      const { config: again } = restoreConfig(state);
-      expect(again !== undefined && equalConfState(confStateOf(again), state)).toBe(true);
+      expect(validateMembershipConfig(next)).toBeUndefined();
+      const state = configToConfState(next);
+      const { config: again } = configFromConfState(state);
+      expect(again !== undefined && equalConfState(configToConfState(again), state)).toBe(true);
       // A joint quorum holds a majority of each half: it is enough that one of the two meets.
-      const halves = (c: Config) => (isJoint(c) ? [c.voters, c.votersOutgoing] : [c.voters]);
+      const halves = (c: MembershipConfig) => (isJointConfig(c) ? [c.voters, c.votersOutgoing] : [c.voters]);
       expect(halves(current).some((a) => halves(next).some((b) => alwaysMeet(a, b)))).toBe(true);
       current = next;
     }

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { ConfChangeCodec, ConfChangeV2Codec } from '../../../../src/api/gen/raftpb.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { asV2, changeOf, encodeConfChange, encodeConfChangeV2 } from '../../../../src/raft/confchange/codec.ts';
+import { toConfChangeV2, decodeConfChangeEntry, encodeConfChange, encodeConfChangeV2 } from '../../../../src/raft/confchange/codec.ts';
 import type { ConfChange, ConfChangeV2 } from '../../../../src/raft/types.ts';
 
 const random = new SeededRandom(5);
@@ -18,7 +18,7 @@ test('version 1', () => {
     const change: ConfChange = { id: id(), type: random.u32() % 4, nodeId: id(), context: context() };
     const bytes = encodeConfChange(change);
     expect(Buffer.from(bytes)).toEqual(Buffer.from(ConfChangeCodec.encode(change)));
-    expect(plain(changeOf({ Type: 1, Data: bytes }))).toEqual(plain(asV2(change)));
+    expect(plain(decodeConfChangeEntry({ Type: 1, Data: bytes }))).toEqual(plain(toConfChangeV2(change)));
   }
 });
 
@@ -28,29 +28,29 @@ test('version 2', () => {
     const change: ConfChangeV2 = { transition: random.u32() % 3, changes, context: context() };
     const bytes = encodeConfChangeV2(change);
     expect(Buffer.from(bytes)).toEqual(Buffer.from(ConfChangeV2Codec.encode(change)));
-    expect(plain(changeOf({ Type: 2, Data: bytes }))).toEqual(plain(change));
+    expect(plain(decodeConfChangeEntry({ Type: 2, Data: bytes }))).toEqual(plain(change));
   }
 });
 
 test('no bytes are a version 2 change without content', () => {
-  expect(changeOf({ Type: 2, Data: new Uint8Array(0) })?.changes).toEqual([]);
-  expect(changeOf({ Type: 0, Data: new Uint8Array(0) })).toBeUndefined();
+  expect(decodeConfChangeEntry({ Type: 2, Data: new Uint8Array(0) })?.changes).toEqual([]);
+  expect(decodeConfChangeEntry({ Type: 0, Data: new Uint8Array(0) })).toBeUndefined();
 });
 
 test('broken bytes are no change, and never an exception', () => {
   const whole = encodeConfChangeV2({ transition: 1, changes: [{ type: 1, nodeId: 300n }], context: new Uint8Array(5) });
-  for (let cut = 1; cut < whole.length; cut++) changeOf({ Type: 2, Data: whole.subarray(0, cut) });
-  expect(changeOf({ Type: 2, Data: whole.subarray(0, whole.length - 1) })).toBeUndefined();
-  expect(changeOf({ Type: 1, Data: new Uint8Array([24]) })).toBeUndefined();
-  expect(changeOf({ Type: 1, Data: new Uint8Array([0, 0]) })).toBeUndefined();
-  expect(changeOf({ Type: 1, Data: new Uint8Array(12).fill(255) })).toBeUndefined();
-  for (let i = 0; i < 2000; i++) changeOf({ Type: 1 + (i % 2), Data: random.bytes(random.u32() % 30) });
+  for (let cut = 1; cut < whole.length; cut++) decodeConfChangeEntry({ Type: 2, Data: whole.subarray(0, cut) });
+  expect(decodeConfChangeEntry({ Type: 2, Data: whole.subarray(0, whole.length - 1) })).toBeUndefined();
+  expect(decodeConfChangeEntry({ Type: 1, Data: new Uint8Array([24]) })).toBeUndefined();
+  expect(decodeConfChangeEntry({ Type: 1, Data: new Uint8Array([0, 0]) })).toBeUndefined();
+  expect(decodeConfChangeEntry({ Type: 1, Data: new Uint8Array(12).fill(255) })).toBeUndefined();
+  for (let i = 0; i < 2000; i++) decodeConfChangeEntry({ Type: 1 + (i % 2), Data: random.bytes(random.u32() % 30) });
 });
 
 test('unknown fields are skipped', () => {
   const known = encodeConfChange({ id: 1n, type: 3, nodeId: 9n, context: new Uint8Array(0) });
   const more = new Uint8Array([...known, 200, 1, 5, 0x49, 1, 2, 3, 4, 5, 6, 7, 8, 0x4d, 1, 2, 3, 4, 0x52, 2, 1, 1]);
-  expect(changeOf({ Type: 1, Data: more })?.changes).toEqual([{ type: 3, nodeId: 9n }]);
+  expect(decodeConfChangeEntry({ Type: 1, Data: more })?.changes).toEqual([{ type: 3, nodeId: 9n }]);
 });
 
 test.each([
@@ -62,5 +62,5 @@ test.each([
   ['a kind that there is not', [0x4f]],
 ])('an unknown field that ends too early is no change: %s', (_, bytes) => {
   const known = encodeConfChange({ id: 1n, type: 3, nodeId: 9n, context: new Uint8Array(0) });
-  for (const Type of [1, 2]) expect(changeOf({ Type, Data: new Uint8Array([...(Type === 1 ? known : []), ...bytes]) })).toBeUndefined();
+  for (const Type of [1, 2]) expect(decodeConfChangeEntry({ Type, Data: new Uint8Array([...(Type === 1 ? known : []), ...bytes]) })).toBeUndefined();
 });

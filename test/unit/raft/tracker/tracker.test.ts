@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import type { Config } from '../../../../src/raft/confchange/config.ts';
-import { restoreConfig } from '../../../../src/raft/confchange/restore.ts';
+import type { MembershipConfig } from '../../../../src/raft/confchange/config.ts';
+import { configFromConfState } from '../../../../src/raft/confchange/restore.ts';
 import { ProgressTracker } from '../../../../src/raft/tracker/tracker.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
 import { confStateWith, voters } from '../support.ts';
 
-function config(state: ConfState): Config {
-  const { config } = restoreConfig(state);
+function config(state: ConfState): MembershipConfig {
+  const { config } = configFromConfState(state);
   if (config === undefined) throw new TypeError('a bad configuration');
   return config;
 }

@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { LeaseGrantResponse, PutResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { emptyBytes, latin1 } from '../../../../src/base/bytes.ts';
+import { emptyBytes, bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import type { RaftRequest } from '../../../../src/api/proposal.ts';
-import { BackendQuota, defaultQuotaBytes, putCost, txnCost } from '../../../../src/server/apply/quota.ts';
+import { BackendQuota, defaultQuotaBytes, putQuotaCost, txnQuotaCost } from '../../../../src/server/apply/quota.ts';
 import { MiniMember } from './mini-member.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -17,7 +17,7 @@ function content(m: MiniMember): Record<string, string> {
   return Object.fromEntries(
     kvs.map((kv) => {
       const { key, value, lease } = KeyValue.decode(kv);
-      return [latin1(key), lease === 0n ? latin1(value) : `${latin1(value)}@${lease}`];
+      return [bytesToLatin1(key), lease === 0n ? bytesToLatin1(value) : `${bytesToLatin1(value)}@${lease}`];
     }),
   );
 }
@@ -82,12 +82,12 @@ describe('a txn that no member should have proposed', () => {
 
 describe('quota', () => {
   it('S-032: costs as etcd reckons', () => {
-    expect(putCost({ key: bytes('abc'), value: bytes('12345') } as never)).toBe(264);
+    expect(putQuotaCost({ key: bytes('abc'), value: bytes('12345') } as never)).toBe(264);
     const p = { requestPut: { key: bytes('k'), value: bytes('v') } };
     const d = { requestDeleteRange: { key: bytes('k') } };
-    expect(txnCost({ compare: [], success: [d], failure: [] } as never)).toBe(0);
-    expect(txnCost({ compare: [], success: [p], failure: [p, p] } as never)).toBe(516);
-    expect(txnCost({ compare: [], success: [{ requestTxn: { compare: [], success: [p], failure: [p, p] } }], failure: [p] } as never)).toBe(
+    expect(txnQuotaCost({ compare: [], success: [d], failure: [] } as never)).toBe(0);
+    expect(txnQuotaCost({ compare: [], success: [p], failure: [p, p] } as never)).toBe(516);
+    expect(txnQuotaCost({ compare: [], success: [{ requestTxn: { compare: [], success: [p], failure: [p, p] } }], failure: [p] } as never)).toBe(
       516,
     );
   });
@@ -127,7 +127,7 @@ describe('leases', () => {
     expect(content(m)).toEqual({ c: 'detached', d: 'v' });
     const rows = m.backend.scan(7, 8);
     const deleted: string[] = [];
-    for (let row = rows.next(); row !== undefined; row = rows.next()) deleted.push(`${latin1(KeyValue.decode(row.value).key)}.${row.sub}`);
+    for (let row = rows.next(); row !== undefined; row = rows.next()) deleted.push(`${bytesToLatin1(KeyValue.decode(row.value).key)}.${row.sub}`);
     rows.close();
     expect(deleted).toEqual(['a.0', 'b.1']);
     expect(m.apply({ leaseRevoke: { ID: -5n } }).error).toBe(errors.leaseNotFound);

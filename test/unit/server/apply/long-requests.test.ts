@@ -1,9 +1,9 @@
 // Requests that touch many keys pause: nobody sees them half done, and they end as if they had run in one go.
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
-import { emptyBytes, latin1 } from '../../../../src/base/bytes.ts';
+import { emptyBytes, bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import type { ApplyResult, RaftRequest } from '../../../../src/api/proposal.ts';
-import type { Pace } from '../../../../src/server/txn/steps.ts';
+import type { TimeSliceBudget } from '../../../../src/server/txn/steps.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { MiniMember } from './mini-member.ts';
 
@@ -11,7 +11,7 @@ const keys = 500;
 const name = (i: number): string => `k${String(i).padStart(4, '0')}`;
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const all = { key: bytes('k'), rangeEnd: bytes('l') };
-const always: Pace = { isOver: () => true };
+const always: TimeSliceBudget = { isOver: () => true };
 
 /** 500 keys of the lease 5, and one key before and behind them. */
 function filled(): MiniMember {
@@ -29,7 +29,7 @@ function content(m: MiniMember): { count: number; keys: string } {
   const rows = m.kv.range({ ...query, countOnly: false });
   expect(m.kv.range({ ...query, countOnly: true }).count).toBe(rows.count);
   expect(m.kv.range({ ...query, limit: 3, countOnly: false }).count).toBe(rows.count);
-  return { count: rows.count, keys: rows.kvs.map((kv) => latin1(kv)).join() };
+  return { count: rows.count, keys: rows.kvs.map((kv) => bytesToLatin1(kv)).join() };
 }
 
 /** Applies as the ready loop does, and looks around at each pause. */
@@ -154,7 +154,7 @@ it('a txn that reads goes on beside one that pauses', () => {
   const m = filled();
   const read = { success: [{ requestRange: { key: bytes('a') } }] };
   const answer = (): string =>
-    latin1(
+    bytesToLatin1(
       TxnResponse.decode(Buffer.concat(m.applier.readTxn(TxnRequest.decode(TxnRequest.encode(read))).body)).responses[0]?.responseRange
         ?.kvs[0]?.value ?? emptyBytes,
     );

@@ -2,25 +2,25 @@
 import { Auth, KV, Lease, Maintenance, methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { InternalRaftRequest, LeaseLeasesResponse, LeaseTimeToLiveResponse, ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import type * as pb from '../../../../src/api/gen/etcdserverpb.ts';
-import { Writer } from '../../../../src/api/proto-io.ts';
+import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import type { Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { must } from '../../../../src/base/invariant.ts';
+import { mustExist } from '../../../../src/base/invariant.ts';
 import { AlarmStore } from '../../../../src/server/alarm/alarm-store.ts';
 import { Applier } from '../../../../src/server/apply/applier.ts';
 import { BackendQuota } from '../../../../src/server/apply/quota.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../../../src/api/proposal.ts';
 import { BucketAuthStore } from '../../../../src/server/auth/bucket-auth-store.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
-import { authorize } from '../../../../src/server/auth/rules.ts';
-import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
+import { authorizeRpc } from '../../../../src/server/auth/rules.ts';
+import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
 import { Lessor } from '../../../../src/server/lease/lessor.ts';
-import { Cluster } from '../../../../src/server/membership/cluster.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
-import { checkAlarm, checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnlyTxn } from '../../../../src/server/txn/checks.ts';
-import { encodeRangeAnswer, rangeAnswer, rangeQuery } from '../../../../src/server/txn/range.ts';
-import { thrownRevisionStatus } from '../../../../src/server/txn/revision-status.ts';
+import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
+import { checkAlarmRequest, checkDeleteRangeRequest, checkPutRequest, checkRangeRequest, checkTxnRequest, isReadOnlyTxn } from '../../../../src/server/txn/checks.ts';
+import { encodeRangeResponseParts, buildRangeResponse, toRangeQuery } from '../../../../src/server/txn/range.ts';
+import { readErrorStatusOrThrow } from '../../../../src/server/txn/revision-status.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -44,10 +44,10 @@ const refusal = (status: Status): Answer => ({ status, body: undefined });
 export class MiniMember {
   readonly clock = new FakeClock({ startMs: 1000 });
   readonly backend: ModelBackend;
-  readonly kv: Store;
+  readonly kv: WatchableStore;
   readonly lessor: Lessor;
   readonly alarms: AlarmStore;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
   readonly auth: BucketAuthStore;
   readonly applier: Applier;
   readonly quota: BackendQuota;
@@ -61,14 +61,14 @@ export class MiniMember {
     backend.consistentIndex = Math.max(backend.consistentIndex, this.index);
     this.index = backend.consistentIndex;
     this.maxTxnOps = options.maxTxnOps ?? 128;
-    this.kv = new Store({ backend, clock: this.clock, log: silentLog });
+    this.kv = new WatchableStore({ backend, clock: this.clock, log: silentLog });
     this.lessor = new Lessor({ clock: this.clock, backend, minTtl: 2 });
     this.lessor.promote(0);
     this.alarms = new AlarmStore(backend);
-    this.cluster = new Cluster(backend, 1n);
+    this.cluster = new ClusterMembership(backend, 1n);
     this.auth = new BucketAuthStore({
       backend,
-      tokens: new SimpleTokens({ clock: this.clock, random: new SeededRandom(7), ttlMs: 300_000 }),
+      tokens: new SimpleTokenProvider({ clock: this.clock, random: new SeededRandom(7), ttlMs: 300_000 }),
       hasher: plainHasher,
       bcryptCost: 10,
       certificateUsers: false,
@@ -97,7 +97,7 @@ export class MiniMember {
 
   /** One unary call. Undefined: not a call that this member knows; then it was only authorized. */
   call(path: string, requestBytes: Uint8Array, metadata: Readonly<Record<string, string>> = {}): Answer | undefined {
-    const method = must(
+    const method = mustExist(
       methods.find((m) => m.path === path),
       `a method for ${path}`,
     );
@@ -107,7 +107,7 @@ export class MiniMember {
     const peer = { address: 'test', commonName: undefined, viaGateway: false };
     const { error, info } = this.auth.authInfo(new Map(Object.entries(metadata).map(([k, v]) => [k, [v]])), peer);
     if (error !== undefined) return refusal(error);
-    const denied = authorize({ auth: this.auth }, method, info, request);
+    const denied = authorizeRpc({ auth: this.auth }, method, info, request);
     if (denied !== undefined) return refusal(denied);
     return this.#serve(method, request, info);
   }
@@ -160,10 +160,10 @@ export class MiniMember {
 
   #range(r: pb.RangeRequest): Answer {
     try {
-      const result = this.kv.range(rangeQuery(r));
-      return this.#withHeader(Buffer.concat(encodeRangeAnswer(rangeAnswer(r, result))), result.rev);
+      const result = this.kv.range(toRangeQuery(r));
+      return this.#withHeader(Buffer.concat(encodeRangeResponseParts(buildRangeResponse(r, result))), result.rev);
     } catch (error) {
-      return refusal(thrownRevisionStatus(error));
+      return refusal(readErrorStatusOrThrow(error));
     }
   }
 
@@ -184,9 +184,9 @@ export class MiniMember {
   #prepared(request: RaftRequest, info: AuthInfo | undefined): Answer {
     let answer: Answer | undefined;
     this.auth.prepare(request, (error, prepared) => {
-      answer = error === undefined ? this.#raft(must(prepared, 'a prepared request'), info) : refusal(error);
+      answer = error === undefined ? this.#raft(mustExist(prepared, 'a prepared request'), info) : refusal(error);
     });
-    return must(answer, 'the plain hasher answers at once');
+    return mustExist(answer, 'the plain hasher answers at once');
   }
 
   #raft(request: RaftRequest, info: AuthInfo | undefined): Answer {
@@ -199,7 +199,7 @@ export class MiniMember {
 
   #withHeader(body: Uint8Array, rev: number): Answer {
     const header = ResponseHeader.encode({ clusterId: 1n, memberId: 2n, revision: rev, raftTerm: 2 });
-    const w = new Writer();
+    const w = new ProtoWriter();
     w.varint32(10);
     w.bytes(header);
     return { status: undefined, body: Buffer.concat([w.finish(), body]) };
@@ -226,15 +226,15 @@ const authFields: Readonly<Record<string, keyof InternalRaftRequest>> = {
 function checkShape(method: MethodDef, request: unknown, maxTxnOps: number): Status | undefined {
   switch (method.path) {
     case KV.range.path:
-      return checkRange(request as pb.RangeRequest);
+      return checkRangeRequest(request as pb.RangeRequest);
     case KV.put.path:
-      return checkPut(request as pb.PutRequest);
+      return checkPutRequest(request as pb.PutRequest);
     case KV.deleteRange.path:
-      return checkDeleteRange(request as pb.DeleteRangeRequest);
+      return checkDeleteRangeRequest(request as pb.DeleteRangeRequest);
     case KV.txn.path:
-      return checkTxn(request as pb.TxnRequest, maxTxnOps);
+      return checkTxnRequest(request as pb.TxnRequest, maxTxnOps);
     case Maintenance.alarm.path:
-      return checkAlarm(request as pb.AlarmRequest);
+      return checkAlarmRequest(request as pb.AlarmRequest);
     default:
       return undefined;
   }

@@ -1,6 +1,6 @@
 // Who asks for a physical compaction is told when the last row is gone: not before, and at once when it is over already.
 import { expect, it } from 'vitest';
-import { must } from '../../../../src/base/invariant.ts';
+import { mustExist } from '../../../../src/base/invariant.ts';
 import { MiniMember } from './mini-member.ts';
 
 it('tells of the end of a compaction, whenever it is asked', () => {
@@ -9,7 +9,7 @@ it('tells of the end of a compaction, whenever it is asked', () => {
   for (let i = 0; i < 10; i++) m.apply({ put: { key, value: Buffer.from(String(i)) } });
   const rows = m.backend.view().rowCount;
   const result = m.apply({ compaction: { revision: m.kv.currentRev } });
-  const whenCompacted = must(result.whenCompacted, 'a compaction tells of its end');
+  const whenCompacted = mustExist(result.whenCompacted, 'a compaction tells of its end');
   const told: number[] = [];
   whenCompacted(() => told.push(m.backend.view().rowCount));
   expect(told).toEqual([]);

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { AuthRoleGetResponse, InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { RaftRequest } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { BucketAuthStore, type BucketAuthStoreOptions } from '../../../../src/server/auth/bucket-auth-store.ts';
 import type { TokenProvider } from '../../../../src/server/auth/tokens.ts';
@@ -90,7 +90,7 @@ describe('a call is from', () => {
     ['unknown', metadata('token', 'odd')],
     ['empty', metadata('token', '')],
     ['one of several', metadata('token', 'of-ann', 'of-root')],
-    ['no text', metadata('token', utf8('of-ann'))],
+    ['no text', metadata('token', utf8Bytes('of-ann'))],
   ])('nobody when its token is %s, whatever its certificate', (_, of) => {
     expect(enabled().authInfo(of, from('ann'))).toEqual({ error: errors.invalidAuthToken, info: undefined });
   });

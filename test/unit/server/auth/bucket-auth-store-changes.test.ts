@@ -10,11 +10,11 @@ import {
 } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ApplyResult, RaftRequest } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { BucketAuthStore } from '../../../../src/server/auth/bucket-auth-store.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
-import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
+import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { plainHasher } from '../apply/mini-member.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
@@ -27,7 +27,7 @@ let reasons: unknown[];
 const makeStore = (hasher: Partial<PasswordHasher> = {}): BucketAuthStore =>
   new BucketAuthStore({
     backend,
-    tokens: new SimpleTokens({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(1), ttlMs: 1000 }),
+    tokens: new SimpleTokenProvider({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(1), ttlMs: 1000 }),
     hasher: {
       ...plainHasher,
       hash: (password, cost, done) => {
@@ -68,8 +68,8 @@ const users = (): string[] => AuthUserListResponse.decode(body({ authUserList: {
 const roles = (): string[] => AuthRoleListResponse.decode(body({ authRoleList: {} })).roles;
 const rolesOf = (name: string): string[] => AuthUserGetResponse.decode(body({ authUserGet: { name } })).roles;
 const grants = (role: string): string[] =>
-  AuthRoleGetResponse.decode(body({ authRoleGet: { role } })).perm.map((p) => `${latin1(p.key)}-${latin1(p.rangeEnd)} ${p.permType}`);
-const perm = (key: string, end = '', permType = 0) => ({ perm: { permType, key: utf8(key), rangeEnd: utf8(end) } });
+  AuthRoleGetResponse.decode(body({ authRoleGet: { role } })).perm.map((p) => `${bytesToLatin1(p.key)}-${bytesToLatin1(p.rangeEnd)} ${p.permType}`);
+const perm = (key: string, end = '', permType = 0) => ({ perm: { permType, key: utf8Bytes(key), rangeEnd: utf8Bytes(end) } });
 
 describe('users', () => {
   it('are listed and have roles in order, until they are deleted', () => {
@@ -95,20 +95,20 @@ describe('users', () => {
   });
 
   it('without a password never get one, whatever an entry says', () => {
-    const stored = (): User => User.decode(backend.get('authUsers', utf8('c'))!);
+    const stored = (): User => User.decode(backend.get('authUsers', utf8Bytes('c'))!);
     change({ authUserAdd: { name: 'c', options: { noPassword: true }, hashedPassword: 'aGFzaA==' } });
     expect([stored().password.length, stored().options]).toEqual([0, { noPassword: true }]);
     change({ authUserChangePassword: { name: 'c', hashedPassword: 'aGFzaA==' } });
     expect(stored().password.length).toBe(0);
     change({ authUserChangePassword: { name: 'ann', hashedPassword: 'bmV3' } });
-    expect(latin1(User.decode(backend.get('authUsers', utf8('ann'))!).password)).toBe('new');
+    expect(bytesToLatin1(User.decode(backend.get('authUsers', utf8Bytes('ann'))!).password)).toBe('new');
     store.prepare({ authUserAdd: { name: 'd', password: 'secret', options: { noPassword: true } } }, () => {});
     expect(hashed).toEqual([]);
   });
 
   it('that a received snapshot does not know are gone', () => {
-    backend.delete('authUsers', utf8('u'));
-    backend.delete('authRoles', utf8('r'));
+    backend.delete('authUsers', utf8Bytes('u'));
+    backend.delete('authRoles', utf8Bytes('r'));
     store.restore();
     expect([users(), roles()]).toEqual([['ann'], ['s']]);
   });
@@ -129,8 +129,8 @@ describe('roles', () => {
     expect(refused({ authRoleGrantPermission: { name: 'x', ...perm('a') } })).toBe(errors.roleNotFound);
     expect(refused({ authRoleGrantPermission: { name: 'r' } })).toBe(errors.permissionNotGiven);
     expect(refused({ authRoleGrantPermission: { name: 'r', ...perm('b', 'a') } })).toBe(errors.invalidAuthMgmt);
-    expect(refused({ authRoleRevokePermission: { role: 'x', key: utf8('a') } })).toBe(errors.roleNotFound);
-    expect(refused({ authRoleRevokePermission: { role: 'r', key: utf8('a') } })).toBe(errors.permissionNotGranted);
+    expect(refused({ authRoleRevokePermission: { role: 'x', key: utf8Bytes('a') } })).toBe(errors.roleNotFound);
+    expect(refused({ authRoleRevokePermission: { role: 'r', key: utf8Bytes('a') } })).toBe(errors.permissionNotGranted);
     expect(apply({ authRoleGet: { role: 'x' } }).error).toBe(errors.roleNotFound);
   });
 
@@ -143,8 +143,8 @@ describe('roles', () => {
     ] as const)
       change({ authRoleGrantPermission: { name: 'r', ...perm(key, end, type) } });
     expect(grants('r')).toEqual(['a-b 1', 'b- 1', 'c- 0']);
-    change({ authRoleRevokePermission: { role: 'r', key: utf8('b') } });
-    expect(refused({ authRoleRevokePermission: { role: 'r', key: utf8('a') } })).toBe(errors.permissionNotGranted);
+    change({ authRoleRevokePermission: { role: 'r', key: utf8Bytes('b') } });
+    expect(refused({ authRoleRevokePermission: { role: 'r', key: utf8Bytes('a') } })).toBe(errors.permissionNotGranted);
     expect(grants('r')).toEqual(['a-b 1', 'c- 0']);
     expect(grants('s')).toEqual([]);
   });
@@ -182,7 +182,7 @@ describe('logins', () => {
   });
 
   it('a lease without keys, and none at all, are open to everybody, any lease to root', () => {
-    backend.append({ main: 2, sub: 0, tombstone: false, key: utf8('k'), kv: utf8(''), lease: 5n });
+    backend.append({ main: 2, sub: 0, tombstone: false, key: utf8Bytes('k'), kv: utf8Bytes(''), lease: 5n });
     const ann = { username: 'ann', revision: store.revision };
     const may = (info: Parameters<BucketAuthStore['checkLease']>[0], id: bigint) => store.checkLease(info, id, true);
     expect([may(undefined, 0n), may(ann, 6n), may(ann, 5n), may(store.rootInfo(), 5n)]).toEqual([
@@ -198,11 +198,11 @@ describe('logins', () => {
 it('ranges with the same key are in the order that etcd 3.7.4 gives them', () => {
   change({ authRoleAdd: { name: 'many' } });
   for (let i = 10; i <= 25; i++) {
-    const perm = { permType: 0, key: utf8(i % 3 === 0 ? 'j' : 'k'), rangeEnd: utf8(`z${i}`) };
+    const perm = { permType: 0, key: utf8Bytes(i % 3 === 0 ? 'j' : 'k'), rangeEnd: utf8Bytes(`z${i}`) };
     change({ authRoleGrantPermission: { name: 'many', perm } });
   }
   const answer = AuthRoleGetResponse.decode(Buffer.concat(apply({ authRoleGet: { role: 'many' } }).body));
-  expect(answer.perm.map((p) => latin1(p.key) + latin1(p.rangeEnd)).join(' ')).toBe(
+  expect(answer.perm.map((p) => bytesToLatin1(p.key) + bytesToLatin1(p.rangeEnd)).join(' ')).toBe(
     'jz12 jz15 jz18 jz21 jz24 kz13 kz11 kz14 kz16 kz17 kz19 kz20 kz22 kz23 kz10 kz25',
   );
 });

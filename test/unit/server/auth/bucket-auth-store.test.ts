@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { User } from '../../../../src/api/gen/authpb.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { emptyBytes, latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { emptyBytes, bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import type { AuthInfo, RaftRequest } from '../../../../src/api/proposal.ts';
 import { BucketAuthStore, type BucketAuthStoreOptions } from '../../../../src/server/auth/bucket-auth-store.ts';
@@ -77,8 +77,8 @@ describe('the auth revision', () => {
   it('is 1 at first and is stored', () => {
     const backend = new ModelBackend();
     expect(makeStore({ backend }).revision).toBe(1);
-    expect(backend.get('auth', utf8('authRevision'))).toEqual(Buffer.from('0000000000000001', 'hex'));
-    expect(backend.get('auth', utf8('authEnabled'))).toBeUndefined();
+    expect(backend.get('auth', utf8Bytes('authRevision'))).toEqual(Buffer.from('0000000000000001', 'hex'));
+    expect(backend.get('auth', utf8Bytes('authEnabled'))).toBeUndefined();
     expect(makeStore({ backend }).revision).toBe(1);
   });
 });
@@ -209,12 +209,12 @@ describe('auth state', () => {
     const backend = new ModelBackend();
     withUsers(makeStore({ backend }));
     const [key, value] = backend.entries('authUsers')[1] ?? [emptyBytes, emptyBytes];
-    expect(latin1(key)).toBe('u');
+    expect(bytesToLatin1(key)).toBe('u');
     const user = User.decode(value);
     expect(user.options).toEqual({ noPassword: false });
-    expect(latin1(user.password)).toBe('$2a$10$p');
+    expect(bytesToLatin1(user.password)).toBe('$2a$10$p');
     expect(user.roles).toEqual(['r']);
-    expect(backend.get('auth', utf8('authEnabled'))).toEqual(Buffer.of(1));
+    expect(backend.get('auth', utf8Bytes('authEnabled'))).toEqual(Buffer.of(1));
   });
 
   it('grants a range again beside an older one of the same key, as etcd does', () => {

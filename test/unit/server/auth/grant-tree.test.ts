@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { Permission_Type } from '../../../../src/api/gen/authpb.ts';
-import { GrantTree } from '../../../../src/server/auth/grant-tree.ts';
+import { PermissionIntervalTree } from '../../../../src/server/auth/grant-tree.ts';
 import { UserPermissions } from '../../../../src/server/auth/permissions.ts';
 
 type Range = readonly [key: string, rangeEnd: string];
@@ -36,7 +36,7 @@ it('members of both kinds agree on what a user may do, whatever the range', () =
 });
 
 it('a tree of many grants is balanced: a search does not go deep', () => {
-  const tree = new GrantTree();
+  const tree = new PermissionIntervalTree();
   for (let i = 0; i < 5_000; i++) tree.add(String(i).padStart(6, '0'), `${String(i).padStart(6, '0')}~`);
   expect(tree.covers('002000', '002000x')).toBe(true);
   expect(tree.covers('002000', '002001x')).toBe(false);

@@ -1,10 +1,10 @@
 // What is remembered of right passwords, and for how many users.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { KnownPasswords } from '../../../../src/server/auth/known-passwords.ts';
+import { RecentPasswordHints } from '../../../../src/server/auth/known-passwords.ts';
 
 it('the last right password of a user is known, few others, and none of another user', () => {
-  const known = new KnownPasswords(new SeededRandom(1));
+  const known = new RecentPasswordHints(new SeededRandom(1));
   const has = (user: string, password: string): boolean => known.has({ user, password });
   expect(has('a', 'right')).toBe(false);
   known.add({ user: 'a', password: 'right' });
@@ -16,7 +16,7 @@ it('the last right password of a user is known, few others, and none of another 
 });
 
 it('the user who logged in longest ago is forgotten first', () => {
-  const known = new KnownPasswords(new SeededRandom(1));
+  const known = new RecentPasswordHints(new SeededRandom(1));
   for (let i = 0; i < 4096; i++) known.add({ user: `u${i}`, password: 'p' });
   known.add({ user: 'u0', password: 'p' });
   known.add({ user: 'new', password: 'p' });

@@ -1,8 +1,8 @@
 // How long wrong passwords hold up the next attempt, and whom they do not.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { LoginBackoff, waitingMax } from '../../../../src/server/auth/login-backoff.ts';
-import { pauseMsMax } from '../../../../src/server/auth/login-failures.ts';
+import { LoginBackoff, queuedLoginsMax } from '../../../../src/server/auth/login-backoff.ts';
+import { loginBackoffMsMax } from '../../../../src/server/auth/login-failures.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('ten wrong ones are free; then each pause is twice as long, up to a limit, and a quiet minute ends them', () => {
@@ -20,9 +20,9 @@ it('ten wrong ones are free; then each pause is twice as long, up to a limit, an
   };
   // The first pause is taken before the eleventh attempt is known to be wrong; it holds up the next.
   expect(Array.from({ length: 11 }, () => wrong())).toEqual(Array.from({ length: 11 }, () => 0));
-  expect(Array.from({ length: 6 }, () => wrong())).toEqual([25, 50, 100, 200, pauseMsMax, pauseMsMax]);
+  expect(Array.from({ length: 6 }, () => wrong())).toEqual([25, 50, 100, 200, loginBackoffMsMax, loginBackoffMsMax]);
   // Another port of the same address is the same; another address or user is not held up.
-  expect(wrong('10.0.0.1:6')).toBe(pauseMsMax);
+  expect(wrong('10.0.0.1:6')).toBe(loginBackoffMsMax);
   expect(wrong('10.0.0.2:5')).toBe(0);
   expect(wrong('10.0.0.1:7', 'bob')).toBe(0);
   clock.advance(60_000);
@@ -158,18 +158,18 @@ it('a password that was right goes before others, without a pause, until another
 it('a full line makes room at the cost of those who have the most in it', () => {
   const { line, enter, busy, refusals } = makeLine();
   busy();
-  for (let i = 0; i < waitingMax; i++) enter('1.1.1.1:1', 'u', String(i));
+  for (let i = 0; i < queuedLoginsMax; i++) enter('1.1.1.1:1', 'u', String(i));
   expect([enter('2.2.2.2:2'), enter('1.1.1.1:1', 'other'), enter('1.1.1.1:1', 'u', 'more')]).toEqual([true, true, false]);
-  expect(refusals).toEqual([`1.1.1.1:1 u ${waitingMax - 1}`, `1.1.1.1:1 u ${waitingMax - 2}`]);
-  expect([line.waiting, line.refused]).toEqual([waitingMax, 3]);
+  expect(refusals).toEqual([`1.1.1.1:1 u ${queuedLoginsMax - 1}`, `1.1.1.1:1 u ${queuedLoginsMax - 2}`]);
+  expect([line.waiting, line.refused]).toEqual([queuedLoginsMax, 3]);
 });
 
 it('an address that fills the line by many connections makes room for others', () => {
   const { line, enter, busy, refusals } = makeLine();
   busy();
-  for (let i = 0; i < waitingMax; i++) enter(`1.1.1.1:${i}`, 'u', String(i));
+  for (let i = 0; i < queuedLoginsMax; i++) enter(`1.1.1.1:${i}`, 'u', String(i));
   expect([enter('1.1.1.1:9999'), enter('2.2.2.2:1', 'u', 'a'), enter('2.2.2.2:1', 'u', 'b')]).toEqual([false, true, true]);
-  expect([line.waiting, refusals.length]).toEqual([waitingMax, 2]);
+  expect([line.waiting, refusals.length]).toEqual([queuedLoginsMax, 2]);
   expect(refusals.every((r) => r.startsWith('1.1.1.1:'))).toBe(true);
 });
 
@@ -177,10 +177,10 @@ it('a full line turns away, until some of those who wait have gone', () => {
   const { line, enter, busy } = makeLine();
   busy();
   let gone = false;
-  for (let i = 0; i < waitingMax; i++) expect(enter(`1.1.1.1:${i}`, 'u', String(i), () => gone && i < 3)).toBe(true);
+  for (let i = 0; i < queuedLoginsMax; i++) expect(enter(`1.1.1.1:${i}`, 'u', String(i), () => gone && i < 3)).toBe(true);
   expect([enter('1.1.1.1:9999'), line.refused]).toEqual([false, 1]);
   gone = true;
-  expect([enter('1.1.1.1:9999'), line.waiting, line.refused]).toEqual([true, waitingMax - 2, 1]);
+  expect([enter('1.1.1.1:9999'), line.waiting, line.refused]).toEqual([true, queuedLoginsMax - 2, 1]);
 });
 
 it('who has gone is passed over when its turn comes', () => {

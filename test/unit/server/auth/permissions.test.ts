@@ -1,44 +1,44 @@
 // What the grants of a user's roles allow together.
 import { expect, it } from 'vitest';
 import { Permission_Type } from '../../../../src/api/gen/authpb.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
-import { isGrantable, UserPermissions } from '../../../../src/server/auth/permissions.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { isValidPermissionRange, UserPermissions } from '../../../../src/server/auth/permissions.ts';
 
 const { READ, WRITE, READWRITE } = Permission_Type;
-const grant = (permType: number, key: string, end = '') => ({ permType, key: utf8(key), rangeEnd: utf8(end) });
+const grant = (permType: number, key: string, end = '') => ({ permType, key: utf8Bytes(key), rangeEnd: utf8Bytes(end) });
 const all = '\0';
 
 it('reading and writing are granted apart, or together', () => {
   const user = new UserPermissions([grant(READ, 'r'), grant(WRITE, 'w'), grant(READWRITE, 'x')]);
   const may = (key: string): string =>
-    `${user.allows(utf8(key), utf8(''), false) ? 'r' : ''}${user.allows(utf8(key), utf8(''), true) ? 'w' : ''}`;
+    `${user.allows(utf8Bytes(key), utf8Bytes(''), false) ? 'r' : ''}${user.allows(utf8Bytes(key), utf8Bytes(''), true) ? 'w' : ''}`;
   expect(['r', 'w', 'x', 'y', 'r0'].map(may)).toEqual(['r', 'w', 'rw', '', '']);
 });
 
 it('adjoining grants are one range, those with a gap are not', () => {
   const user = new UserPermissions([grant(READ, 'c', 'e'), grant(READWRITE, 'a', 'c'), grant(READ, 'f', 'h')]);
-  const reads = (key: string, end: string): boolean => user.allows(utf8(key), utf8(end), false);
+  const reads = (key: string, end: string): boolean => user.allows(utf8Bytes(key), utf8Bytes(end), false);
   expect([reads('a', 'e'), reads('b', 'd'), reads('a', 'f'), reads('a', all), reads('f', 'h')]).toEqual([true, true, false, false, true]);
-  expect([user.allows(utf8('a'), utf8('c'), true), user.allows(utf8('a'), utf8('d'), true)]).toEqual([true, false]);
+  expect([user.allows(utf8Bytes('a'), utf8Bytes('c'), true), user.allows(utf8Bytes('a'), utf8Bytes('d'), true)]).toEqual([true, false]);
 });
 
 it('a range that holds no key is covered by what lies about it, for reading and writing apart', () => {
   const user = new UserPermissions([grant(READ, 'a', 'm')]);
-  expect(user.allows(utf8('c'), utf8('b'), false)).toBe(true);
-  expect(user.allows(utf8('c'), utf8('b'), true)).toBe(false);
-  expect(user.allows(utf8('z'), utf8('y'), false)).toBe(false);
+  expect(user.allows(utf8Bytes('c'), utf8Bytes('b'), false)).toBe(true);
+  expect(user.allows(utf8Bytes('c'), utf8Bytes('b'), true)).toBe(false);
+  expect(user.allows(utf8Bytes('z'), utf8Bytes('y'), false)).toBe(false);
 });
 
 it('where an allowed key’s range ends is known', () => {
   const user = new UserPermissions([grant(READ, 'a', 'c'), grant(READWRITE, 'x', all)]);
   const upTo = (key: string, write: boolean): string | undefined => {
-    const end = user.allowedUpTo(utf8(key), write);
-    return end === undefined ? undefined : latin1(end);
+    const end = user.allowedUpTo(utf8Bytes(key), write);
+    return end === undefined ? undefined : bytesToLatin1(end);
   };
   expect([upTo('b', false), upTo('y', false), upTo('y', true), upTo('b', true)]).toEqual(['c', undefined, undefined, undefined]);
 });
 
 it('a grant holds at least its first key', () => {
   const grants = [['a'], ['a', 'b'], ['a', all], ['a', 'a'], ['b', 'a'], [''], ['', 'b'], ['', all]] as const;
-  expect(grants.map(([key, end]) => isGrantable(grant(READ, key, end)))).toEqual([true, true, true, false, false, false, false, false]);
+  expect(grants.map(([key, end]) => isValidPermissionRange(grant(READ, key, end)))).toEqual([true, true, true, false, false, false, false, false]);
 });

@@ -1,9 +1,9 @@
 // What each request asks of the auth store, and that the first refusal counts.
 import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { RaftRequest } from '../../../../src/api/proposal.ts';
-import { checkRequest, type Judge } from '../../../../src/server/auth/request-check.ts';
+import { checkRequestPermissions, type PermissionChecker } from '../../../../src/server/auth/request-check.ts';
 
 const info = { username: 'ann', revision: 3 };
 
@@ -14,18 +14,18 @@ function asked(request: RaftRequest, refuse?: string): { questions: string[]; de
     questions.push(question);
     return question === refuse ? errors.permissionDenied : undefined;
   };
-  const judge: Judge = {
+  const judge: PermissionChecker = {
     checkRange: (who, key, end, write) =>
-      ask(`${who?.username} ${write ? 'writes' : 'reads'} ${latin1(key)}${end.length > 0 ? `-${latin1(end)}` : ''}`),
+      ask(`${who?.username} ${write ? 'writes' : 'reads'} ${bytesToLatin1(key)}${end.length > 0 ? `-${bytesToLatin1(end)}` : ''}`),
     checkAdmin: () => ask('admin'),
     checkLease: (_who, id, write) => (id === 0n ? undefined : ask(`${write ? 'writes' : 'reads'} lease ${id}`)),
     hasRole: (user, role) => user === 'ann' && role === 'own',
   };
-  return { denied: checkRequest(judge, info, request), questions };
+  return { denied: checkRequestPermissions(judge, info, request), questions };
 }
 
-const key = utf8('k');
-const range = { key, rangeEnd: utf8('m') };
+const key = utf8Bytes('k');
+const range = { key, rangeEnd: utf8Bytes('m') };
 
 describe('requests for keys', () => {
   it.each<[string, RaftRequest, string[]]>([
@@ -40,11 +40,11 @@ describe('requests for keys', () => {
       'a txn',
       {
         txn: {
-          compare: [range, { key: utf8('c') }],
+          compare: [range, { key: utf8Bytes('c') }],
           success: [{ requestPut: { key } }, { requestRange: range }],
           failure: [
             { requestDeleteRange: range },
-            { requestTxn: { compare: [{ key: utf8('n') }], failure: [{ requestPut: { key: utf8('o') } }] } },
+            { requestTxn: { compare: [{ key: utf8Bytes('n') }], failure: [{ requestPut: { key: utf8Bytes('o') } }] } },
             {},
           ],
         },

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { AlarmRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Lock, Maintenance, Watch, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { authorize, isAnonymous } from '../../../../src/server/auth/rules.ts';
+import { authorizeRpc, allowsAnonymousCall } from '../../../../src/server/auth/rules.ts';
 
 const info = { username: 'ann', revision: 1 };
 
@@ -18,10 +18,10 @@ function asked(method: unknown, request: unknown): string[] {
     checkAdmin: () => note('admin'),
     checkLease: (_info: unknown, id: bigint, write: boolean) => note(`${write ? 'writes' : 'reads'} ${id}`),
     checkRange: (_info: unknown, key: Uint8Array, end: Uint8Array, write: boolean) =>
-      note(`${write ? 'writes' : 'reads'} ${JSON.stringify(latin1(key))} ${JSON.stringify(latin1(end))}`),
+      note(`${write ? 'writes' : 'reads'} ${JSON.stringify(bytesToLatin1(key))} ${JSON.stringify(bytesToLatin1(end))}`),
     check: (_info: unknown, r: object) => note(Object.keys(r).join()),
   } as unknown as AuthStore;
-  expect(authorize({ auth }, method as MethodDef, info, request)).toBeUndefined();
+  expect(authorizeRpc({ auth }, method as MethodDef, info, request)).toBeUndefined();
   return questions;
 }
 
@@ -34,9 +34,9 @@ it.each<[unknown, unknown, string[]]>([
   [Lease.leaseLeases, {}, ['user']],
   [Maintenance.alarm, AlarmRequest.create(), ['user']],
   [Maintenance.alarm, { ...AlarmRequest.create(), action: 1 }, ['admin']],
-  [Watch.watch, { createRequest: { key: utf8('a'), rangeEnd: utf8('b') } }, ['reads "a" "b"']],
+  [Watch.watch, { createRequest: { key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') } }, ['reads "a" "b"']],
   // The lowest key there is.
-  [Watch.watch, { createRequest: { key: utf8(''), rangeEnd: utf8('b') } }, ['reads "\\u0000" "b"']],
+  [Watch.watch, { createRequest: { key: utf8Bytes(''), rangeEnd: utf8Bytes('b') } }, ['reads "\\u0000" "b"']],
   [Watch.watch, WatchRequest.create(), []],
   [KV.range, {}, ['range']],
   [KV.rangeStream, {}, ['range']],
@@ -56,11 +56,11 @@ it.each<[unknown, unknown, string[]]>([
 it('who is nobody is refused before its lease is looked at', () => {
   const auth = { enabled: true, checkUser: () => errors.userEmpty, checkLease: expect.unreachable } as unknown as AuthStore;
   for (const m of [Lease.leaseRevoke, Lease.leaseKeepAlive])
-    expect(authorize({ auth }, m as unknown as MethodDef, undefined, { ID: 5n })).toBe(errors.userEmpty);
+    expect(authorizeRpc({ auth }, m as unknown as MethodDef, undefined, { ID: 5n })).toBe(errors.userEmpty);
 });
 
 it('a bad token does no harm where nobody is asked who calls', () => {
-  const anonymous = (m: unknown, request: unknown = {}): boolean => isAnonymous(m as MethodDef, request);
+  const anonymous = (m: unknown, request: unknown = {}): boolean => allowsAnonymousCall(m as MethodDef, request);
   expect([Auth.authenticate, Lock.lock, Watch.watch].map((m) => anonymous(m))).toEqual([true, true, true]);
   expect([Auth.authStatus, KV.range, Lease.leaseGrant].map((m) => anonymous(m))).toEqual([false, false, false]);
   expect(anonymous(Watch.watch, { createRequest: {} })).toBe(false);

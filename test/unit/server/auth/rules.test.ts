@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { authorize, needOf, type Need } from '../../../../src/server/auth/rules.ts';
+import { authorizeRpc, rpcAuthRequirement, type RpcAuthRequirement } from '../../../../src/server/auth/rules.ts';
 import { MiniMember } from '../apply/mini-member.ts';
 
 function authOn(): MiniMember {
@@ -18,11 +18,11 @@ function authOn(): MiniMember {
 describe('rules', () => {
   it('exist for every method', () => {
     expect(methods.length).toBeGreaterThan(45);
-    expect(methods.filter((m) => needOf(m) === undefined).map((m) => m.path)).toEqual([]);
+    expect(methods.filter((m) => rpcAuthRequirement(m) === undefined).map((m) => m.path)).toEqual([]);
   });
 
   it('leave open only what must be', () => {
-    const of = (need: Need): string[] => methods.filter((m) => needOf(m) === need).map((m) => m.path.slice(1));
+    const of = (need: RpcAuthRequirement): string[] => methods.filter((m) => rpcAuthRequirement(m) === need).map((m) => m.path.slice(1));
     expect(of('open')).toEqual(['etcdserverpb.Auth/AuthStatus', 'etcdserverpb.Auth/Authenticate']);
     expect(of('inner').every((p) => /^v3(lock|election)pb\./.test(p))).toBe(true);
     expect(of('user')).toEqual(['etcdserverpb.Lease/LeaseGrant', 'etcdserverpb.Cluster/MemberList', 'etcdserverpb.Maintenance/Status']);
@@ -31,9 +31,9 @@ describe('rules', () => {
   it('refuse nobody for every call that is not open', () => {
     const { auth } = authOn();
     for (const m of methods) {
-      const need = needOf(m);
+      const need = rpcAuthRequirement(m);
       const request = { ...(m.request.create() as object), createRequest: { key: Buffer.from('a'), rangeEnd: Buffer.alloc(0) } };
-      const outcome = authorize({ auth }, m, undefined, request);
+      const outcome = authorizeRpc({ auth }, m, undefined, request);
       if (need === 'open' || need === 'inner') expect(outcome, m.path).toBeUndefined();
       // A txn without operations touches nothing; asking for the user named '' is what nobody may ask for itself.
       else if (/Txn|UserGet/.test(m.path)) continue;
@@ -53,22 +53,22 @@ describe('rules', () => {
         compare: [{ key: Buffer.from('a') }],
       };
       const scope = { auth };
-      expect(authorize(scope, m, auth.rootInfo(), request), m.path).toBeUndefined();
-      const need = needOf(m);
+      expect(authorizeRpc(scope, m, auth.rootInfo(), request), m.path).toBeUndefined();
+      const need = rpcAuthRequirement(m);
       if (need === 'admin' || need === 'keys' || need === 'own') {
-        expect(authorize(scope, m, user, request), m.path).toBe(errors.permissionDenied);
-      } else expect(authorize(scope, m, user, request), m.path).toBeUndefined();
+        expect(authorizeRpc(scope, m, user, request), m.path).toBe(errors.permissionDenied);
+      } else expect(authorizeRpc(scope, m, user, request), m.path).toBeUndefined();
     }
   });
 
   it('refuse a method that has none', () => {
     const { auth } = authOn();
     const odd = { ...methods[0], path: '/etcdserverpb.KV/Odd' } as MethodDef;
-    expect(authorize({ auth }, odd, auth.rootInfo(), {})).toBe(errors.permissionDenied);
+    expect(authorizeRpc({ auth }, odd, auth.rootInfo(), {})).toBe(errors.permissionDenied);
   });
 
   it('cost nothing with auth off', () => {
     const auth = { enabled: false } as AuthStore;
-    for (const m of methods) expect(authorize({ auth }, m, undefined, {})).toBeUndefined();
+    for (const m of methods) expect(authorizeRpc({ auth }, m, undefined, {})).toBeUndefined();
   });
 });

@@ -1,9 +1,9 @@
 // The value of --auth-token: times as Go writes them, and the files that keys come from.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
-import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
-import { parseTokenOptions, TokenOptionsError } from '../../../../src/server/auth/token-options.ts';
+import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
+import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
+import { parseAuthTokenOptions, AuthTokenOptionsError } from '../../../../src/server/auth/token-options.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 it.each([
@@ -20,18 +20,18 @@ it.each([
   ['5000000ns', 5],
   ['', 300_000],
 ])('a ttl of %j is %d ms', (ttl, ms) => {
-  const options = parseTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`);
+  const options = parseAuthTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`);
   expect(options.kind === 'jwt' && options.ttlMs).toBeCloseTo(ms, 6);
 });
 
 it.each(['5', 's', '5x', '5m ', '1m-5s', '--5s', '.s'])('a ttl of %j is refused', (ttl) => {
-  expect(() => parseTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`)).toThrow(TokenOptionsError);
+  expect(() => parseAuthTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`)).toThrow(AuthTokenOptionsError);
 });
 
 it('options of simple tokens are looked at as well', () => {
-  expect(parseTokenOptions('simple,a=b')).toEqual({ kind: 'simple' });
+  expect(parseAuthTokenOptions('simple,a=b')).toEqual({ kind: 'simple' });
   for (const bad of ['simple,a', 'simple,a=b=c', 'simple,a=b,a=c'])
-    expect(() => parseTokenOptions(bad)).toThrow('auth: invalid auth options');
+    expect(() => parseAuthTokenOptions(bad)).toThrow('auth: invalid auth options');
 });
 
 it('only the files that are named are read', () => {
@@ -45,18 +45,18 @@ it('only the files that are named are read', () => {
       return Buffer.from('secret');
     },
   };
-  const jwt = makeTokens(parseTokenOptions('jwt,sign-method=HS256,priv-key=k.pem,ttl=1m'), parts);
+  const jwt = createTokenProvider(parseAuthTokenOptions('jwt,sign-method=HS256,priv-key=k.pem,ttl=1m'), parts);
   expect(read).toEqual(['k.pem']);
   const token = jwt.assign({ username: 'ann', revision: 4, index: 1, prefix: '' }).token();
   expect(jwt.info(token, 9)).toEqual({ username: 'ann', revision: 4 });
   parts.clock.advance(61_000);
   expect(jwt.info(token, 9)).toBeUndefined();
-  expect(makeTokens({ kind: 'simple' }, parts)).toBeInstanceOf(SimpleTokens);
+  expect(createTokenProvider({ kind: 'simple' }, parts)).toBeInstanceOf(SimpleTokenProvider);
 });
 
 it('simple tokens end a while after their last use, to the millisecond, and are swept away unused', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
-  const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
+  const tokens = new SimpleTokenProvider({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
   tokens.enable();
   tokens.enable();
   expect(clock.timers.size).toBe(1);
@@ -74,7 +74,7 @@ it('simple tokens end a while after their last use, to the millisecond, and are 
 
 it('a token that was not swept yet is none any more', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
-  const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
+  const tokens = new SimpleTokenProvider({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
   const token = () => tokens.assign({ username: 'a', index: 1, prefix: 'a' }).token();
   const one = token();
   clock.advance(9999);
@@ -85,7 +85,7 @@ it('a token that was not swept yet is none any more', () => {
 });
 
 it('only tokens of our own form name an index', () => {
-  const tokens = new SimpleTokens({ clock: new FakeClock({ startMs: 1000, defer: setImmediate }), random: new SeededRandom(1), ttlMs: 1 });
+  const tokens = new SimpleTokenProvider({ clock: new FakeClock({ startMs: 1000, defer: setImmediate }), random: new SeededRandom(1), ttlMs: 1 });
   const letters = 'abcdefghijklmnop';
   expect(
     [`${letters}.7`, `${letters}q.7`, `${letters}.`, `${letters}.7x`, `${letters}.1234567890123456`].map((t) => tokens.indexOf(t)),

@@ -3,16 +3,16 @@ import { SignJWT, jwtVerify } from 'jose';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { JwtTokens } from '../../../../src/server/auth/jwt-tokens.ts';
-import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
-import { jwtMethods, parseTokenOptions, TokenOptionsError, type JwtMethod } from '../../../../src/server/auth/token-options.ts';
-import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
+import { JwtTokenProvider } from '../../../../src/server/auth/jwt-tokens.ts';
+import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
+import { jwtSignMethods, parseAuthTokenOptions, AuthTokenOptionsError, type JwtSignMethod } from '../../../../src/server/auth/token-options.ts';
+import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 describe('simple tokens', () => {
-  const make = (): { clock: FakeClock; tokens: SimpleTokens; pass: (ms: number) => void } => {
+  const make = (): { clock: FakeClock; tokens: SimpleTokenProvider; pass: (ms: number) => void } => {
     const clock = new FakeClock({ startMs: 1000 });
-    const tokens = new SimpleTokens({ clock, random: new SeededRandom(1), ttlMs: 300_000 });
+    const tokens = new SimpleTokenProvider({ clock, random: new SeededRandom(1), ttlMs: 300_000 });
     tokens.enable();
     const pass = (ms: number): void => {
       let over = false;
@@ -35,7 +35,7 @@ describe('simple tokens', () => {
   });
 
   it('S-094: use all letters alike', () => {
-    const tokens = new SimpleTokens({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(2), ttlMs: 1 });
+    const tokens = new SimpleTokenProvider({ clock: new FakeClock({ startMs: 1000 }), random: new SeededRandom(2), ttlMs: 1 });
     const counts = new Map<string, number>();
     const rounds = 20_000;
     for (let i = 0; i < rounds; i++) for (const letter of tokens.prefix()) counts.set(letter, (counts.get(letter) ?? 0) + 1);
@@ -75,19 +75,19 @@ describe('simple tokens', () => {
 
 describe('--auth-token', () => {
   it('is parsed', () => {
-    expect(parseTokenOptions('simple')).toEqual({ kind: 'simple' });
-    expect(parseTokenOptions('jwt,sign-method=RS256,pub-key=a.pem,priv-key=b.pem,ttl=1h30m')).toEqual({
+    expect(parseAuthTokenOptions('simple')).toEqual({ kind: 'simple' });
+    expect(parseAuthTokenOptions('jwt,sign-method=RS256,pub-key=a.pem,priv-key=b.pem,ttl=1h30m')).toEqual({
       kind: 'jwt',
       signMethod: 'RS256',
       publicKeyFile: 'a.pem',
       privateKeyFile: 'b.pem',
       ttlMs: 5_400_000,
     });
-    expect(parseTokenOptions('jwt,sign-method=HS256,priv-key=k')).toMatchObject({ ttlMs: 300_000, publicKeyFile: '' });
+    expect(parseAuthTokenOptions('jwt,sign-method=HS256,priv-key=k')).toMatchObject({ ttlMs: 300_000, publicKeyFile: '' });
   });
 
   it('may be empty: nobody logs in then', () => {
-    const none = makeTokens(parseTokenOptions(''), {
+    const none = createTokenProvider(parseAuthTokenOptions(''), {
       clock: new FakeClock({ startMs: 1000 }),
       random: new SeededRandom(1),
       simpleTtlMs: 1,
@@ -105,14 +105,14 @@ describe('--auth-token', () => {
     ['jwt,sign-method=none', 'auth: invalid auth signature method'],
     ['jwt,sign-method=RS256,ttl=abc', 'time: invalid duration "abc"'],
   ])('%j is refused', (text, message) => {
-    expect(() => parseTokenOptions(text)).toThrow(new TokenOptionsError(message));
+    expect(() => parseAuthTokenOptions(text)).toThrow(new AuthTokenOptionsError(message));
   });
 });
 
 const pem = (key: KeyObject, type: 'pkcs8' | 'spki'): Buffer => Buffer.from(key.export({ type, format: 'pem' }) as string);
 const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const ec = (namedCurve: string): { publicKey: KeyObject; privateKey: KeyObject } => generateKeyPairSync('ec', { namedCurve });
-const pairs: Partial<Record<JwtMethod, { publicKey: KeyObject; privateKey: KeyObject }>> = {
+const pairs: Partial<Record<JwtSignMethod, { publicKey: KeyObject; privateKey: KeyObject }>> = {
   ES256: ec('prime256v1'),
   ES384: ec('secp384r1'),
   ES512: ec('secp521r1'),
@@ -120,7 +120,7 @@ const pairs: Partial<Record<JwtMethod, { publicKey: KeyObject; privateKey: KeyOb
 };
 const secret = Buffer.from('a secret of more than thirty-two bytes, and of sixty-four as well: long enough');
 
-function keysOf(method: JwtMethod): {
+function keysOf(method: JwtSignMethod): {
   publicKey: Buffer | undefined;
   privateKey: Buffer;
   josePrivate: KeyObject | Buffer;
@@ -137,10 +137,10 @@ function keysOf(method: JwtMethod): {
 }
 
 const clock = { wall: () => 1_800_000_000_000 };
-const make = (signMethod: JwtMethod): JwtTokens => new JwtTokens({ clock, signMethod, ttlMs: 300_000, ...keysOf(signMethod) });
+const make = (signMethod: JwtSignMethod): JwtTokenProvider => new JwtTokenProvider({ clock, signMethod, ttlMs: 300_000, ...keysOf(signMethod) });
 
 describe('JWTs', () => {
-  it.each(jwtMethods)('%s: another library reads ours, and we read its', async (method) => {
+  it.each(jwtSignMethods)('%s: another library reads ours, and we read its', async (method) => {
     const tokens = make(method);
     const token = tokens.assign({ username: 'ü', revision: 7 }).token();
     const { payload, protectedHeader } = await jwtVerify(token, keysOf(method).josePublic, { currentDate: new Date(clock.wall()) });
@@ -234,19 +234,19 @@ describe('JWTs', () => {
 
   it('need fitting keys', () => {
     const bad =
-      (signMethod: JwtMethod, publicKey?: Buffer, privateKey?: Buffer): (() => JwtTokens) =>
+      (signMethod: JwtSignMethod, publicKey?: Buffer, privateKey?: Buffer): (() => JwtTokenProvider) =>
       () =>
-        new JwtTokens({ clock, signMethod, publicKey, privateKey, ttlMs: 1 });
+        new JwtTokenProvider({ clock, signMethod, publicKey, privateKey, ttlMs: 1 });
     expect(bad('RS256')).toThrow('auth: missing key data');
     expect(bad('HS256', secret)).toThrow('auth: missing key data');
     expect(bad('RS256', pem(rsa.publicKey, 'spki'), pem(generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey, 'pkcs8'))).toThrow(
       "auth: public and private keys don't match",
     );
-    expect(bad('ES256', undefined, keysOf('ES384').privateKey)).toThrow(TokenOptionsError);
-    expect(bad('EdDSA', undefined, keysOf('RS256').privateKey)).toThrow(TokenOptionsError);
+    expect(bad('ES256', undefined, keysOf('ES384').privateKey)).toThrow(AuthTokenOptionsError);
+    expect(bad('EdDSA', undefined, keysOf('RS256').privateKey)).toThrow(AuthTokenOptionsError);
     expect(bad('RS256', undefined, keysOf('ES256').privateKey)).toThrow('not one for RS256');
     expect(bad('ES256', undefined, keysOf('RS256').privateKey)).toThrow('not one for ES256');
-    expect(bad('RS256', Buffer.from('no key'))).toThrow(TokenOptionsError);
+    expect(bad('RS256', Buffer.from('no key'))).toThrow(AuthTokenOptionsError);
     expect(bad('HS256', undefined, Buffer.alloc(0))).toThrow('auth: missing key data');
     expect(bad('RS256', Buffer.alloc(0), Buffer.alloc(0))).toThrow('auth: missing key data');
     // An empty file is as none.
@@ -255,7 +255,7 @@ describe('JWTs', () => {
   });
 
   it('are checked, not made, with a public key alone', () => {
-    const verifier = new JwtTokens({ clock, signMethod: 'RS256', publicKey: pem(rsa.publicKey, 'spki'), privateKey: undefined, ttlMs: 1 });
+    const verifier = new JwtTokenProvider({ clock, signMethod: 'RS256', publicKey: pem(rsa.publicKey, 'spki'), privateKey: undefined, ttlMs: 1 });
     const token = make('RS256').assign({ username: 'u', revision: 1 }).token();
     expect(verifier.info(token)).toBeDefined();
     expect(verifier.assign({ username: 'u', revision: 1 }).error?.message).toBe('auth: token signing attempted with verify-only key');

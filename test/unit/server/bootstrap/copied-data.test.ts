@@ -1,18 +1,18 @@
 // A start with a copy of the data of a member that runs: who is asked, and what is refused.
 import { describe, expect, it } from 'vitest';
-import { utf8, utf8Text } from '../../../../src/base/bytes.ts';
-import { refuseCopy } from '../../../../src/server/bootstrap/copied-data.ts';
+import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
+import { refuseCopiedDataDir } from '../../../../src/server/bootstrap/copied-data.ts';
 import type { BootstrapOptions } from '../../../../src/server/bootstrap/bootstrap-options.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { clusterId, idText } from '../../../../src/server/membership/ids.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
+import { computeClusterId, formatIdAsHex } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from './harness.ts';
 
 const memberOf = (id: bigint, url: string): ClusterMember => ({ id, name: `m${id}`, peerUrls: [url], clientUrls: [], isLearner: false });
 const one = memberOf(1n, 'http://10.0.0.1:2380');
 const two = memberOf(2n, 'http://10.0.0.2:2380');
-const own = { memberId: 1n, clusterId: clusterId([1n, 2n]) };
+const own = { memberId: 1n, clusterId: computeClusterId([1n, 2n]) };
 
 interface Case {
   readonly members?: readonly ClusterMember[];
@@ -34,17 +34,17 @@ function start(
 ): Promise<void> {
   const remote: Partial<RemoteClusterSource> = {
     members: (urls) => Promise.resolve(now === undefined ? undefined : (asked.push(...urls), { clusterId: me.clusterId, members: now })),
-    whereRuns: ({ memberId }, urls) => Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
+    findRunningUrl: ({ memberId }, urls) => Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
   };
   const config = configOf(args);
   const join = found === undefined ? config.join : { endpoints: [], user: '', passwordFile: '', found };
-  const entries = members.map((m) => [utf8(idText(m.id)), utf8(memberJson(m))]);
+  const entries = members.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
   const backend = {
     entries: (bucket: string) => (bucket === 'members' ? entries : []),
-    get: (_bucket: string, key: Uint8Array) => (removed.some((id) => idText(id) === utf8Text(key)) ? key : undefined),
+    get: (_bucket: string, key: Uint8Array) => (removed.some((id) => formatIdAsHex(id) === utf8Text(key)) ? key : undefined),
   };
   const log = { warn: (message: string) => warned.push(message) };
-  return refuseCopy({ config: { ...config, join }, remote, backend, paths: { dataDir: 'copy' }, log } as unknown as BootstrapOptions, me);
+  return refuseCopiedDataDir({ config: { ...config, join }, remote, backend, paths: { dataDir: 'copy' }, log } as unknown as BootstrapOptions, me);
 }
 
 describe('a copy of the data of a member', () => {
@@ -76,7 +76,7 @@ describe('a copy of the data of a member', () => {
 });
 
 describe('with --join', () => {
-  const alone = { memberId: 1n, clusterId: clusterId([1n]) };
+  const alone = { memberId: 1n, clusterId: computeClusterId([1n]) };
 
   it('data is refused when its member has answered at an endpoint', async () => {
     await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow('runs already, at one of the endpoints of --join');

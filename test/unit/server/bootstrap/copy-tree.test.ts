@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { copyFile, copyTree } from '../../../../src/server/bootstrap/copy-tree.ts';
+import { copyFileDurably, copyTreeDurably } from '../../../../src/server/bootstrap/copy-tree.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
 const megabyte = 1024 * 1024;
@@ -42,7 +42,7 @@ it.each([0, 1, megabyte - 1, megabyte, megabyte + 1, 2 * megabyte + 9])('a file 
   const content = Buffer.from(new SeededRandom(7).bytes(bytes));
   put(disk, '/a', content);
   put(disk, '/b', Buffer.alloc(3 * megabyte, 1));
-  copyFile(disk, '/a', '/b');
+  copyFileDurably(disk, '/a', '/b');
   expect(synced).toEqual(['/b']);
   expect(contentOf(disk, '/b').equals(content)).toBe(true);
   expect(open.size).toBe(0);
@@ -54,7 +54,7 @@ it('what is zero in it takes no room in the copy', () => {
   content[2 * megabyte + 5] = 1;
   put(disk, '/a', content);
   writes.length = 0;
-  copyFile(disk, '/a', '/b');
+  copyFileDurably(disk, '/a', '/b');
   expect(writes).toHaveLength(1);
   expect(contentOf(disk, '/b').equals(content)).toBe(true);
 });
@@ -65,7 +65,7 @@ it('a tree is copied with the rights that it has, each directory synced', () => 
   disk.mkdir('/from/below', 0o700);
   put(disk, '/from/file', Buffer.from('1'), 0o640);
   put(disk, '/from/below/file', Buffer.from('2'));
-  copyTree(disk, '/from', '/to');
+  copyTreeDurably(disk, '/from', '/to');
   expect(['', '/below', '/file', '/below/file'].map((p) => ((disk.stat(`/to${p}`)?.mode ?? 0) & 0o777).toString(8))).toEqual([
     '750',
     '700',
@@ -74,7 +74,7 @@ it('a tree is copied with the rights that it has, each directory synced', () => 
   ]);
   expect([contentOf(disk, '/to/file').toString(), contentOf(disk, '/to/below/file').toString()]).toEqual(['1', '2']);
   expect(synced).toEqual(['/to/below/file', '/to/below', '/to/file', '/to']);
-  copyTree(disk, '/missing', '/none');
+  copyTreeDurably(disk, '/missing', '/none');
   expect(disk.stat('/none')).toBeUndefined();
 });
 
@@ -82,6 +82,6 @@ it('no file stays open when one cannot be copied', () => {
   const { disk, open } = watched();
   put(disk, '/a', Buffer.from('1'));
   disk.fault = (op, path) => (op === 'sync' && path === '/b' ? 'EIO' : undefined);
-  expect(() => copyFile(disk, '/a', '/b')).toThrow('EIO');
+  expect(() => copyFileDurably(disk, '/a', '/b')).toThrow('EIO');
   expect(open.size).toBe(0);
 });

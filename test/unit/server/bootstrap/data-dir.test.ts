@@ -2,10 +2,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { DataDirBusy, dataPaths, DataRefused, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import { DataDirLockedError, resolveDataDirPaths, UnusableDataError, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
 import { clock } from './harness.ts';
 
-const paths = dataPaths({ dataDir: '/srv/data', walDir: '' });
+const paths = resolveDataDirPaths({ dataDir: '/srv/data', walDir: '' });
 let disk: MemoryDisk;
 let warnings: unknown[][];
 let log: Log;
@@ -19,11 +19,11 @@ beforeEach(() => {
 
 it('the log may lie elsewhere', () => {
   expect(paths).toMatchObject({ snapDir: '/srv/data/member/snap', backendDir: '/srv/data/member/snap/db', walDir: '/srv/data/member/wal' });
-  expect(dataPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');
+  expect(resolveDataDirPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');
 });
 
 it('slashes at the end of a path change nothing', () => {
-  expect(dataPaths({ dataDir: '/srv/data/', walDir: '/fast//' })).toEqual({ ...paths, walDir: '/fast' });
+  expect(resolveDataDirPaths({ dataDir: '/srv/data/', walDir: '/fast//' })).toEqual({ ...paths, walDir: '/fast' });
 });
 
 describe('a directory', () => {
@@ -34,7 +34,7 @@ describe('a directory', () => {
     const lock = openDataDir(disk, paths, log);
     expect(synced).toEqual(['/srv', '/srv/data', '/srv/data/member']);
     expect(['', '/member', '/member/snap'].map((p) => disk.stat(`/srv/data${p}`)?.mode)).toEqual([0o700, 0o700, 0o700]);
-    expect(() => openDataDir(disk, paths, log)).toThrow(DataDirBusy);
+    expect(() => openDataDir(disk, paths, log)).toThrow(DataDirLockedError);
     lock.release();
     openDataDir(disk, paths, log).release();
     expect([synced.length, warnings]).toEqual([3, []]);
@@ -48,7 +48,7 @@ describe('a directory', () => {
       const synced: string[] = [];
       const own = new MemoryDisk(clock);
       own.syncDir = (path) => synced.push(path);
-      openDataDir(own, dataPaths({ dataDir, walDir: '' }), log);
+      openDataDir(own, resolveDataDirPaths({ dataDir, walDir: '' }), log);
       expect(synced[0]).toBe(parent);
     }
   });
@@ -73,7 +73,7 @@ describe('a directory', () => {
 describe('data is refused', () => {
   it('of a proxy of long ago', () => {
     disk.mkdir('/srv/data/proxy', 0o700);
-    expect(() => openDataDir(disk, paths, log)).toThrow(DataRefused);
+    expect(() => openDataDir(disk, paths, log)).toThrow(UnusableDataError);
   });
 
   it('that a tool has not finished, and the lock is free again', () => {

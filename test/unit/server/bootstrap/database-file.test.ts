@@ -1,17 +1,17 @@
 // What an orderly stop leaves for etcd, and what a start makes of it: also when somebody wrote into it, and after a crash at any step.
 import { describe, expect, it } from 'vitest';
-import { type Disk, DiskError, type DiskFile, type OpenOptions } from '../../../../src/base/disk.ts';
+import { type Disk, DiskError, type DiskFile, type FileOpenOptions } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import {
-  adoptStore,
-  type DatabaseKind,
-  exportBytesMax,
-  exportDatabase,
-  leaveDatabaseFile,
-  setFileAside,
-  settleDatabase,
+  installConvertedStore,
+  type DatabaseFileKind,
+  bboltExportBytesMax,
+  exportStoreToBbolt,
+  installExportedDatabase,
+  setAsideCorruptDatabase,
+  reconcileDatabaseFile,
 } from '../../../../src/server/bootstrap/database-file.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
@@ -21,7 +21,7 @@ import { plain } from '../../store/bbolt/harness.ts';
 import { keptLog, startOn } from './harness.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { NewerFormatError } from '../../../../src/store/revlog/format-error.ts';
-import { formatVersion, headerRecordBytes, recordHeader, recordType, sealRecord } from '../../../../src/store/revlog/format.ts';
+import { revlogFormatVersion, headerRecordBytes, recordHeaderBytes, revlogRecordType, writeRecordHeader } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
 
 const clock = new RealClock();
@@ -39,9 +39,9 @@ async function newStore(disk: Disk, dir: string): Promise<void> {
 
 async function stop(disk: Disk): Promise<void> {
   const backend = openAt(disk, db);
-  expect(await exportDatabase({ disk, clock, log: silentLog, snapDir, backend })).toBe(true);
+  expect(await exportStoreToBbolt({ disk, clock, log: silentLog, snapDir, backend })).toBe(true);
   await backend.close();
-  leaveDatabaseFile(disk, snapDir);
+  installExportedDatabase(disk, snapDir);
 }
 
 function namesAt(disk: Disk): string[][] {
@@ -68,7 +68,7 @@ function change(disk: Disk, at: number): void {
 class SpoiltDisk extends MemoryDisk {
   fault = '';
 
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     const spoilt = this.fault !== '' && path === 'data/member/snap/db';
     if (spoilt) throw new DiskError({ code: this.fault, op: 'open', path });
     return super.open(path, options);
@@ -121,7 +121,7 @@ describe('what a start finds', () => {
       .list(snapDir)
       .flatMap((n) => (disk.stat(`${snapDir}/${n}`)?.isDirectory === true ? disk.list(`${snapDir}/${n}`).map((f) => `${n}/${f}`) : [n]));
 
-  it.each<[string, Files, DatabaseKind, string[]]>([
+  it.each<[string, Files, DatabaseFileKind, string[]]>([
     ['nothing', {}, 'none', []],
     ['the store', { 'db/s': store }, 'store', ['db/s']],
     ['a file of etcd', { db: head }, 'foreign', ['db']],
@@ -143,16 +143,16 @@ describe('what a start finds', () => {
     ['the rest of one beside the store', { 'db/s': store, 'db.store/removing': store }, 'store', ['db/s']],
   ])('%s', (_name, files, kind, left) => {
     const disk = diskWith(files);
-    expect(settleDatabase(disk, snapDir)).toBe(kind);
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe(kind);
     expect(filesOf(disk)).toEqual(left);
   });
 
   it('a file that nobody can read makes way for the store beside it, if there is one', () => {
     const disk = diskWith({ db: other, 'db.store/s': store });
-    expect(setFileAside(disk, snapDir)).toBe(`${db}.damaged`);
+    expect(setAsideCorruptDatabase(disk, snapDir)).toBe(`${db}.damaged`);
     expect(filesOf(disk)).toEqual(['db/s', 'db.damaged']);
     const alone = diskWith({ db: other });
-    expect(setFileAside(alone, snapDir)).toBeUndefined();
+    expect(setAsideCorruptDatabase(alone, snapDir)).toBeUndefined();
     expect(filesOf(alone)).toEqual(['db']);
   });
 });
@@ -163,14 +163,14 @@ describe('the database file', () => {
     await newStore(disk, db);
     const backend = openAt(disk, db);
     for (const [inUse, free, expected] of [
-      [exportBytesMax, exportBytesMax, true],
-      [exportBytesMax + 1, 2 * exportBytesMax, false],
+      [bboltExportBytesMax, bboltExportBytesMax, true],
+      [bboltExportBytesMax + 1, 2 * bboltExportBytesMax, false],
       [5000, 4999, false],
       [5000, 5000, true],
     ] as const) {
       Object.defineProperty(backend, 'sizeInUseBytes', { get: () => inUse, configurable: true });
       disk.freeBytes = () => free;
-      expect(await exportDatabase({ disk, clock, log: silentLog, snapDir, backend })).toBe(expected);
+      expect(await exportStoreToBbolt({ disk, clock, log: silentLog, snapDir, backend })).toBe(expected);
       expect(disk.list(snapDir)).toEqual(expected ? ['db', 'db.export', 'db.exported'] : ['db']);
       for (const name of ['db.export', 'db.exported']) disk.removeTree(`${snapDir}/${name}`);
     }
@@ -180,9 +180,9 @@ describe('the database file', () => {
 
   it('is what etcd would have written, and the store comes back untouched', async () => {
     const disk = new MemoryDisk(clock);
-    expect(settleDatabase(disk, '/none')).toBe('none');
+    expect(reconcileDatabaseFile(disk, '/none')).toBe('none');
     await newStore(disk, db);
-    expect(settleDatabase(disk, snapDir)).toBe('store');
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
     const before = contentAt(disk);
     await stop(disk);
     const file = disk.open(db, { write: false });
@@ -192,10 +192,10 @@ describe('the database file', () => {
     for (const scan = bolt.rows(); scan.next() !== undefined;) rows++;
     expect(rows).toBe(sample.rows.length);
     file.close();
-    expect(settleDatabase(disk, snapDir)).toBe('store');
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
     expect(contentAt(disk)).toEqual(before);
     await stop(disk);
-    expect(settleDatabase(disk, snapDir)).toBe('store');
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
   });
 
   it.each(['as it was left', 'changed by somebody else'])(
@@ -209,12 +209,12 @@ describe('the database file', () => {
       const segment = disk.open(`${db}.store/${name}`, { write: true });
       const header = Buffer.alloc(headerRecordBytes);
       segment.read(header, 0);
-      header.writeUInt32LE(formatVersion + 1, recordHeader + 8);
-      sealRecord(header, 0, headerRecordBytes, recordType.header);
+      header.writeUInt32LE(revlogFormatVersion + 1, recordHeaderBytes + 8);
+      writeRecordHeader(header, 0, headerRecordBytes, revlogRecordType.header);
       segment.write(header, 0);
       segment.close();
       const before = namesAt(disk);
-      expect(() => settleDatabase(disk, snapDir)).toThrow(NewerFormatError);
+      expect(() => reconcileDatabaseFile(disk, snapDir)).toThrow(NewerFormatError);
       expect(namesAt(disk)).toEqual(before);
     },
   );
@@ -229,7 +229,7 @@ describe('the database file', () => {
       if (path.endsWith('.seg')) throw new DiskError({ code: 'EIO', op: 'open', path });
       return open(path, options);
     };
-    expect(settleDatabase(disk, snapDir)).toBe('changed');
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('changed');
   });
 
   it('counts when somebody wrote into it', async () => {
@@ -238,9 +238,9 @@ describe('the database file', () => {
     await stop(disk);
     // A transaction of bbolt changes a meta page.
     change(disk, 100);
-    expect(settleDatabase(disk, snapDir)).toBe('changed');
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('changed');
     change(disk, 100);
-    expect(settleDatabase(disk, snapDir)).toBe('store');
+    expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
   });
 
   it('never keeps the store beside it from starting', async () => {
@@ -297,19 +297,19 @@ describe('the database file', () => {
       name: string,
       prepare: (disk: CrashingDisk) => Promise<void>,
       run: (disk: CrashingDisk) => void,
-      DatabaseKind,
+      DatabaseFileKind,
     ][] = [
       [
         'stop',
         async (disk) => {
           const backend = openAt(disk, db);
-          await exportDatabase({ disk, clock, log: silentLog, snapDir, backend });
+          await exportStoreToBbolt({ disk, clock, log: silentLog, snapDir, backend });
           await backend.close();
         },
-        (disk) => leaveDatabaseFile(disk, snapDir),
+        (disk) => installExportedDatabase(disk, snapDir),
         'store',
       ],
-      ['start', stop, (disk) => void settleDatabase(disk, snapDir), 'store'],
+      ['start', stop, (disk) => void reconcileDatabaseFile(disk, snapDir), 'store'],
       [
         'adopt',
         async (disk) => {
@@ -317,7 +317,7 @@ describe('the database file', () => {
           change(disk, 100);
           await newStore(disk, `${snapDir}/tmp-db-adopted`);
         },
-        (disk) => adoptStore(disk, snapDir, `${snapDir}/tmp-db-adopted`),
+        (disk) => installConvertedStore(disk, snapDir, `${snapDir}/tmp-db-adopted`),
         'changed',
       ],
     ];
@@ -334,7 +334,7 @@ describe('the database file', () => {
           crashed = true;
         }
         disk.left = Infinity;
-        const found = settleDatabase(disk, snapDir);
+        const found = reconcileDatabaseFile(disk, snapDir);
         expect([kind, 'store'], `${name}, crash before step ${at}`).toContain(found);
         if (found === 'store') expect(contentAt(disk)).toBeDefined();
         else expect(disk.stat(db)?.isDirectory).toBe(false);

@@ -2,15 +2,15 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { BootstrapOptions } from '../../../../src/server/bootstrap/bootstrap-options.ts';
-import { refuseEnding } from '../../../../src/server/bootstrap/forced.ts';
+import { refuseUnsafeForce } from '../../../../src/server/bootstrap/forced.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { idText } from '../../../../src/server/membership/ids.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from './harness.ts';
 
@@ -59,18 +59,18 @@ function start(how: Case): Promise<void> {
   const { flags = ['--force-new-cluster'], serving = url(2n), now = all, at = url(1n), reached = at } = how;
   const { running = [2n, 3n], starting = [], known = all } = how;
   const remote: Partial<RemoteClusterSource> = {
-    startsAt: (urls) => Promise.resolve([reached, ...starting.map(url)].some((u) => urls.includes(u))),
+    isStartingAt: (urls) => Promise.resolve([reached, ...starting.map(url)].some((u) => urls.includes(u))),
     serves: (_, urls) => Promise.resolve(urls.find((u) => u === serving)),
     members: (urls) => Promise.resolve(running.some((id) => urls.includes(url(id))) ? { clusterId: 7n, members: now } : undefined),
     ...how.remote,
   };
-  const entries = known.map((m) => [utf8(idText(m.id)), utf8(memberJson(m))]);
+  const entries = known.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
   const backend = { entries: (bucket: string) => (bucket === 'members' ? entries : []) };
   const config = { ...configOf(flags), initialAdvertisePeerUrls: [at], dataDir: how.dataDir ?? '/data' };
   const log = { ...silentLog, info: (text: string) => void how.said?.push(text) };
   const own = { memberId: 1n, clusterId: 7n, left: how.left ?? [] };
   const { disk = newDisk() } = how;
-  return refuseEnding({ config, remote, backend, log, disk, paths: { memberDir: 'member' } } as unknown as BootstrapOptions, own);
+  return refuseUnsafeForce({ config, remote, backend, log, disk, paths: { memberDir: 'member' } } as unknown as BootstrapOptions, own);
 }
 
 it('is refused: it would end them', async () => {
@@ -158,7 +158,7 @@ it('asks everything at once, since each question to a machine that is gone takes
     remote: {
       serves: () => ask('serves').then(() => undefined),
       members: () => ask('members').then(() => undefined),
-      startsAt: () => ask('starts').then(() => false),
+      isStartingAt: () => ask('starts').then(() => false),
     },
   });
   expect([...asked].sort()).toEqual(['members', 'serves', 'starts']);

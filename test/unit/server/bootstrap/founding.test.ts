@@ -3,20 +3,20 @@ import { describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { bootstrap, type Bootstrapped } from '../../../../src/server/bootstrap/bootstrap.ts';
+import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
 import type { BootstrapOptions } from '../../../../src/server/bootstrap/bootstrap-options.ts';
-import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { checkInitialCluster, founding, type Founding } from '../../../../src/server/bootstrap/founding.ts';
-import { UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { checkInitialCluster, computeNewClusterState, type NewClusterState } from '../../../../src/server/bootstrap/founding.ts';
+import { PeerUrlComparer } from '../../../../src/server/bootstrap/same-urls.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { clusterId, memberId } from '../../../../src/server/membership/ids.ts';
+import { computeClusterId, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
 
-const urls = new UrlComparison(clock, undefined);
+const urls = new PeerUrlComparer(clock, undefined);
 const names = ['a', 'b', 'c'] as const;
 const urlOf = (name: string): string => `http://10.0.0.${names.indexOf(name as 'a') + 1}:2380`;
 const initialCluster = `--initial-cluster=${names.map((name) => `${name}=${urlOf(name)}`).join(',')}`;
@@ -24,13 +24,13 @@ const configFor = (name: string, ...args: readonly string[]): ServerConfig =>
   configOf([`--name=${name}`, initialCluster, `--initial-advertise-peer-urls=${urlOf(name)}`, ...args]);
 
 it('a new cluster has its members in its log, by id, and has them committed', async () => {
-  const all: Founding[] = [];
-  for (const name of names) all.push(await founding({ config: configFor(name), urls } as BootstrapOptions));
-  const ids = names.map((name) => memberId({ peerUrls: [urlOf(name)], clusterToken: 'etcd-cluster' }));
+  const all: NewClusterState[] = [];
+  for (const name of names) all.push(await computeNewClusterState({ config: configFor(name), urls } as BootstrapOptions));
+  const ids = names.map((name) => computeMemberId({ peerUrls: [urlOf(name)], clusterToken: 'etcd-cluster' }));
   const sorted = [...ids].sort((x, y) => (x < y ? -1 : 1));
   expect(all.map((f) => f.memberId)).toEqual(ids);
   for (const { clusterId: found, entries, hardState } of all) {
-    expect([found, hardState]).toEqual([clusterId(sorted), { term: 1, vote: 0n, commit: 3 }]);
+    expect([found, hardState]).toEqual([computeClusterId(sorted), { term: 1, vote: 0n, commit: 3 }]);
     expect(entries.map((e) => [e.Index, e.Term, e.Type])).toEqual([
       [1, 1, 1],
       [2, 1, 1],
@@ -57,9 +57,9 @@ describe('a member that joins', () => {
   const memberOf = (name: string, id: bigint): ClusterMember => ({ id, name, peerUrls: [urlOf(name)], clientUrls: [], isLearner: false });
   const members = [memberOf('a', 0xan), memberOf('b', 0xbn), memberOf('c', 0xcn)];
 
-  async function join(remote: Partial<RemoteClusterSource> | undefined): Promise<Bootstrapped> {
+  async function join(remote: Partial<RemoteClusterSource> | undefined): Promise<BootstrapResult> {
     const disk = new MemoryDisk(clock);
-    const paths = dataPaths({ dataDir: 'data', walDir: '' });
+    const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
     disk.mkdir(paths.snapDir, 0o700);
     const backend = openAt(disk, paths.backendDir);
     try {

@@ -5,12 +5,12 @@ import { Client } from '../../../../src/client/index.ts';
 import { PasswordWorker } from '../../../../src/host/password-worker.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { RealRandom } from '../../../../src/host/real-random.ts';
-import { parseTokenOptions } from '../../../../src/server/auth/token-options.ts';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
+import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
-import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
+import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
 
 export const clock = new RealClock();
 
@@ -51,7 +51,7 @@ export function configOf(args: readonly string[] = []): ServerConfig {
     '--listen-peer-urls=http://127.0.0.1:0',
     ...args,
   ];
-  return buildConfig(readOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
+  return buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
 }
 
 /** Resolves once the member serves; rejects with what refuses the start. */
@@ -70,7 +70,7 @@ export async function startOn(
     random,
     log: log ?? silentLog,
     hasher: new PasswordWorker(),
-    tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
+    tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile: noFiles }),
     runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
     listen: false,
     databaseFile: true,

@@ -3,11 +3,11 @@ import type { RemoteClusterSource } from '../../../../src/server/membership/remo
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { bootstrap, type Bootstrapped } from '../../../../src/server/bootstrap/bootstrap.ts';
-import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { type ResolveHost, UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
+import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { type HostResolver, PeerUrlComparer } from '../../../../src/server/bootstrap/same-urls.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { clusterId as makeClusterId, idText, memberId as makeMemberId } from '../../../../src/server/membership/ids.ts';
+import { computeClusterId as makeClusterId, formatIdAsHex, computeMemberId as makeMemberId } from '../../../../src/server/membership/ids.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
 
@@ -38,9 +38,9 @@ interface There {
 }
 
 /** The start of member b. */
-async function join(there: There = {}, args: readonly string[] = [], resolve?: ResolveHost): Promise<Bootstrapped> {
+async function join(there: There = {}, args: readonly string[] = [], resolve?: HostResolver): Promise<BootstrapResult> {
   const disk = new MemoryDisk(clock);
-  const paths = dataPaths({ dataDir: 'data', walDir: '' });
+  const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);
   let asked = 0;
   const remote: RemoteClusterSource = {
@@ -73,7 +73,7 @@ async function join(there: There = {}, args: readonly string[] = [], resolve?: R
       backend,
       walObserver: { synced: () => undefined, wrote: () => undefined },
       onDiskError: () => undefined,
-      urls: new UrlComparison(clock, resolve),
+      urls: new PeerUrlComparer(clock, resolve),
       remote,
       installDatabase: () => Promise.reject(new Error('not here')),
     });
@@ -145,7 +145,7 @@ describe('a member of a new cluster', () => {
     const asked: string[][] = [];
     const lost = { ...known, clientUrls: started.clientUrls };
     await expect(join({ members: [a, lost], gone: lost.peerUrls, asked }, [isNew])).rejects.toThrow(
-      `member ${idText(own)} has already been bootstrapped, but its data directory is empty`,
+      `member ${formatIdAsHex(own)} has already been bootstrapped, but its data directory is empty`,
     );
     expect(asked).toEqual([['http://10.0.0.1:2380']]);
   });
@@ -188,7 +188,7 @@ describe('names in peer URLs', () => {
     ['two.example', '10.0.0.2'],
   ]);
   const asked: string[] = [];
-  const resolve: ResolveHost = (host) => {
+  const resolve: HostResolver = (host) => {
     asked.push(host);
     return Promise.resolve(names.get(host));
   };

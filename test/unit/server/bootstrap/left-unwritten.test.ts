@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType } from '../../../../src/raft/types.ts';
-import { leftUnwritten } from '../../../../src/server/bootstrap/left-unwritten.ts';
+import { findRejoinableMembers } from '../../../../src/server/bootstrap/left-unwritten.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
 
@@ -38,16 +38,16 @@ it('whom it has left is known from the log until something is written', () => {
     { ...change(ConfChangeRemoveNode, 3n), Data: ofMember },
   ];
   const left = [{ id: 2n, name: '', peerUrls: [], clientUrls: [], isLearner: false }, member];
-  expect(leftUnwritten(forced)).toEqual(left);
+  expect(findRejoinableMembers(forced)).toEqual(left);
   const ofOldEtcd = { ...ofLeader, Data: Uint8Array.of(0x08, 1, 0x12, 0) };
-  expect(leftUnwritten([...forced, ofLeader, published, ofOldEtcd, ofLeader])).toEqual(left);
+  expect(findRejoinableMembers([...forced, ofLeader, published, ofOldEtcd, ofLeader])).toEqual(left);
   // A leader does these by itself, and a look at the users is on the log, too.
   const expired = normal({ ID: 1n, leaseRevoke: { ID: 5n } });
   const compacted = normal({ ID: 1n, compaction: { revision: 5, physical: false } });
   const looked = normal({ ID: 1n, authStatus: {} });
-  expect(leftUnwritten([...forced, ofLeader, expired, compacted, looked])).toEqual(left);
-  expect(leftUnwritten([...forced, ofLeader, put, ofLeader])).toEqual([]);
+  expect(findRejoinableMembers([...forced, ofLeader, expired, compacted, looked])).toEqual(left);
+  expect(findRejoinableMembers([...forced, ofLeader, put, ofLeader])).toEqual([]);
   const asked = ConfChangeCodec.encode({ id: 5n, type: ConfChangeRemoveNode, nodeId: 2n, context: new Uint8Array(0) });
-  expect(leftUnwritten([put, { ...ofLeader, Type: EntryType.EntryConfChange, Data: asked }])).toEqual([]);
-  expect(leftUnwritten([])).toEqual([]);
+  expect(findRejoinableMembers([put, { ...ofLeader, Type: EntryType.EntryConfChange, Data: asked }])).toEqual([]);
+  expect(findRejoinableMembers([])).toEqual([]);
 });

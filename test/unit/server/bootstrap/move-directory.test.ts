@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { isRemoved, moveDirectory } from '../../../../src/server/bootstrap/move-directory.ts';
+import { isPartlyRemovedDir, moveDirectory } from '../../../../src/server/bootstrap/move-directory.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -47,7 +47,7 @@ it('a crash at any step leaves one of the two whole, and a rest that says so', (
         if (!(error instanceof SimCrash)) throw error;
       }
       const there = ['data/from', 'data/to'].filter((dir) => disk.stat(dir)?.isDirectory === true);
-      const counting = there.filter((dir) => !isRemoved(disk, dir));
+      const counting = there.filter((dir) => !isPartlyRemovedDir(disk, dir));
       const where = `seed ${seed}, step ${k}`;
       expect(counting.length, where).toBeGreaterThan(0);
       for (const dir of counting) expect(isWhole(disk, dir), `${where}: ${dir}`).toBe(true);

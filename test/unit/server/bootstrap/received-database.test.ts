@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { settleDatabase } from '../../../../src/server/bootstrap/database-file.ts';
-import { installDatabase } from '../../../../src/server/bootstrap/received-database.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
-import { buildStore } from '../../../../src/store/bbolt/build-store.ts';
+import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
+import { installReceivedDatabase } from '../../../../src/server/bootstrap/received-database.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { buildStoreFromBolt } from '../../../../src/store/bbolt/build-store.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { SimCrash, type SimDisk } from '../../../simulation/sim-disk.ts';
@@ -90,7 +90,7 @@ async function oldLife(database: Buffer, seed: number, kind: Kind = 'a file'): P
   file.close();
   if (kind === 'a store') {
     let built = false;
-    void buildStore({ disk, clock, log: silentLog, from: path, to: `${path}.built` }).then(() => (built = true));
+    void buildStoreFromBolt({ disk, clock, log: silentLog, from: path, to: `${path}.built` }).then(() => (built = true));
     await clock.run(() => built);
     disk.unlink(path);
     disk.rename(`${path}.built`, path);
@@ -114,7 +114,7 @@ async function install({ clock, disk }: Life, watch: (former: LogBackend) => voi
     const former = open(disk, clock, backendDir);
     watch(former);
     let done = false;
-    installDatabase(
+    installReceivedDatabase(
       { disk, clock, log: silentLog, path, snapDir, backendDir, metadata, former, open: () => open(disk, clock, backendDir) },
       (opened) => (next = opened),
     ).then(
@@ -186,7 +186,7 @@ describe('a received database', () => {
         [2, false],
       ] as const) {
         const member = { id: BigInt(id), name: '', peerUrls: ['http://127.0.0.1:1'], clientUrls: [], isLearner };
-        leader.put('members', Buffer.from(id.toString(16)), Buffer.from(memberJson(member)));
+        leader.put('members', Buffer.from(id.toString(16)), Buffer.from(formatMemberJson(member)));
       }
       leader.setConsistentIndex(metadata.index + 5, metadata.term);
     });
@@ -211,7 +211,7 @@ describe('a received database', () => {
         if (crashed) {
           crashes++;
           await lastWords(life.clock);
-          settleDatabase(life.disk, snapDir);
+          reconcileDatabaseFile(life.disk, snapDir);
           const there = open(life.disk, life.clock, backendDir);
           const content = contentOf(there);
           const reached = there.consistentIndex;

@@ -2,15 +2,15 @@
 import { describe, expect, it } from 'vitest';
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { Entry, HardState, SnapshotMetadata } from '../../../../src/raft/types.ts';
-import { bootstrap, type Bootstrapped } from '../../../../src/server/bootstrap/bootstrap.ts';
-import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
+import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { PeerUrlComparer } from '../../../../src/server/bootstrap/same-urls.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
-import { idText } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
@@ -19,7 +19,7 @@ import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
 
-const paths = dataPaths({ dataDir: 'data', walDir: '' });
+const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
 const ids = { NodeID: 0xan, ClusterID: 0xcn };
 const confStateOf = (...voters: bigint[]) => ({ voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false });
 const memberOf = (id: bigint): ClusterMember => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:1`], clientUrls: [], isLearner: false });
@@ -65,7 +65,7 @@ class Directory {
     await wal.close();
     const backend = openAt(disk, paths.backendDir);
     if (store === undefined) {
-      backend.put('members', utf8(idText(0xan)), utf8(memberJson(memberOf(0xan))));
+      backend.put('members', utf8Bytes(formatIdAsHex(0xan)), utf8Bytes(formatMemberJson(memberOf(0xan))));
       backend.setConfState(confStateOf(0xan));
       backend.setConsistentIndex(4, 2);
     } else store(backend);
@@ -73,7 +73,7 @@ class Directory {
     return this;
   }
 
-  async start(args: readonly string[] = [], remote?: RemoteClusterSource): Promise<Bootstrapped> {
+  async start(args: readonly string[] = [], remote?: RemoteClusterSource): Promise<BootstrapResult> {
     const { disk } = this;
     const backend = openAt(disk, paths.backendDir);
     let unsynced = false;
@@ -92,7 +92,7 @@ class Directory {
         backend,
         walObserver: { synced: () => undefined, wrote: () => undefined },
         onDiskError: () => undefined,
-        urls: new UrlComparison(clock, () => Promise.resolve(undefined)),
+        urls: new PeerUrlComparer(clock, () => Promise.resolve(undefined)),
         remote,
         installDatabase: (metadata) => {
           this.installed.push(metadata);
@@ -142,7 +142,7 @@ describe('a member that has served', () => {
   it('forced to go on alone drops what was not committed, and has the removal of the others in its log before it does anything', async () => {
     const directory = await left({
       store: (b) => {
-        for (const id of [0xan, 0xbn]) b.put('members', utf8(idText(id)), utf8(memberJson(memberOf(id))));
+        for (const id of [0xan, 0xbn]) b.put('members', utf8Bytes(formatIdAsHex(id)), utf8Bytes(formatMemberJson(memberOf(id))));
         b.setConfState(confStateOf(0xan, 0xbn));
         b.setConsistentIndex(4, 2);
       },
@@ -157,7 +157,7 @@ describe('a member that has served', () => {
     const confStateWith = async (members: readonly bigint[]): Promise<unknown> => {
       const directory = await left({
         store: (b) => {
-          for (const id of members) b.put('members', utf8(idText(id)), utf8(memberJson(memberOf(id))));
+          for (const id of members) b.put('members', utf8Bytes(formatIdAsHex(id)), utf8Bytes(formatMemberJson(memberOf(id))));
           b.setConfState(confStateOf(0xan, 0xbn));
           b.setConsistentIndex(4, 2);
         },
@@ -191,13 +191,13 @@ describe('a member that has served', () => {
 
 describe('a start is refused', () => {
   const members = (backend: LogBackend, index = 4, term = 2): void => {
-    backend.put('members', utf8(idText(0xan)), utf8(memberJson(memberOf(0xan))));
+    backend.put('members', utf8Bytes(formatIdAsHex(0xan)), utf8Bytes(formatMemberJson(memberOf(0xan))));
     backend.setConsistentIndex(index, term);
   };
   it.each<[string, Former, string]>([
     [
       'of a member that was removed',
-      { store: (b) => (members(b), b.put('members_removed', utf8('a'), utf8('removed'))) },
+      { store: (b) => (members(b), b.put('members_removed', utf8Bytes('a'), utf8Bytes('removed'))) },
       'member a has been permanently removed from the cluster',
     ],
     [
@@ -222,12 +222,12 @@ describe('a start is refused', () => {
     ],
     [
       'on data of a newer cluster',
-      { store: (b) => (members(b), b.put('cluster', utf8('clusterVersion'), utf8('3.8.0'))) },
+      { store: (b) => (members(b), b.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes('3.8.0'))) },
       'invalid downgrade; server version is lower than determined cluster version (server 3.7.1, data 3.8.0)',
     ],
     [
       'on a store of a newer version',
-      { store: (b) => (members(b), b.put('meta', utf8('storageVersion'), utf8('3.8.0'))) },
+      { store: (b) => (members(b), b.put('meta', utf8Bytes('storageVersion'), utf8Bytes('3.8.0'))) },
       '(server 3.7.1, data 3.8.0)',
     ],
   ])('%s, and leaves the log free', async (_, former, message) => {
@@ -242,8 +242,8 @@ describe('a start is refused', () => {
         ['cluster', 'clusterVersion'],
         ['meta', 'storageVersion'],
       ] as const)
-        b.put(bucket, utf8(key), utf8('3.7.0'));
-      b.put('members_removed', utf8('b'), utf8('removed'));
+        b.put(bucket, utf8Bytes(key), utf8Bytes('3.7.0'));
+      b.put('members_removed', utf8Bytes('b'), utf8Bytes('removed'));
     };
     const all = await left({ store: (b) => (members(b, 5, 3), versions(b)) });
     expect((await all.start()).raftInitial.applied).toBe(5);
@@ -297,7 +297,7 @@ describe('a first start that was cut off before its first entry', () => {
       { NodeID: 0xan, ClusterID: clusterId },
     ])
       await expect((await left({ ids: other, ...nothing })).start()).rejects.toThrow(
-        `was made for member ${idText(other.NodeID)} of cluster ${idText(other.ClusterID)}`,
+        `was made for member ${formatIdAsHex(other.NodeID)} of cluster ${formatIdAsHex(other.ClusterID)}`,
       );
   });
 

@@ -1,13 +1,13 @@
 // Peer URLs that are spelled in two ways, and what is said of those that lead elsewhere.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { initialClusterProblem } from '../../../../src/server/bootstrap/initial-cluster.ts';
-import { UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
+import { findInitialClusterProblem } from '../../../../src/server/bootstrap/initial-cluster.ts';
+import { PeerUrlComparer } from '../../../../src/server/bootstrap/same-urls.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
 let addresses: Map<string, string>;
 let asked: string[];
-let urls: UrlComparison;
+let urls: PeerUrlComparer;
 
 beforeEach(() => {
   clock = new FakeClock();
@@ -16,7 +16,7 @@ beforeEach(() => {
     ['six', 'fd00::6'],
   ]);
   asked = [];
-  urls = new UrlComparison(clock, (host) => {
+  urls = new PeerUrlComparer(clock, (host) => {
     asked.push(host);
     return Promise.resolve(addresses.get(host));
   });
@@ -69,7 +69,7 @@ describe('two lists of URLs', () => {
 
 describe('a member’s place in its initial cluster', () => {
   const problem = (cluster: Record<string, string[]>, advertised: string[], name = 'a'): Promise<string | undefined> =>
-    wait(initialClusterProblem({ name, cluster: new Map(Object.entries(cluster)), advertised }, urls));
+    wait(findInitialClusterProblem({ name, cluster: new Map(Object.entries(cluster)), advertised }, urls));
 
   it('is good when name and URLs are there', async () => {
     expect(

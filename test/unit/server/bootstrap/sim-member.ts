@@ -3,7 +3,7 @@ import { DiskError } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { Client } from '../../../../src/client/index.ts';
-import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
+import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
 import { type RunningServer, startServer } from '../../../../src/server/server.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock, whileAlive } from '../../../support/fake-clock.ts';
@@ -55,7 +55,7 @@ export class SimMember {
         random,
         log: options.log ?? silentLog,
         hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
-        tokens: new SimpleTokens({ clock, random, ttlMs: 300_000 }),
+        tokens: new SimpleTokenProvider({ clock, random, ttlMs: 300_000 }),
         runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
         listen: false,
         databaseFile: true,

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { type ConfChange, ConfChangeType, type Entry, EntryType, type HardState } from '../../../../src/raft/types.ts';
-import { soleMember } from '../../../../src/server/bootstrap/sole-member.ts';
-import { Cluster, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { planForceNewCluster } from '../../../../src/server/bootstrap/sole-member.ts';
+import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { decodeMemberContext, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
@@ -30,7 +30,7 @@ function sole(
   state: Partial<HardState> = {},
 ) {
   const store = new ModelBackend();
-  const cluster = new Cluster(store, 1n);
+  const cluster = new ClusterMembership(store, 1n);
   for (const m of members) cluster.add(m);
   const entries = changes.map((c, i): Entry => ({
     Type: EntryType.EntryConfChange,
@@ -38,7 +38,7 @@ function sole(
     Index: 11 + i,
     Data: ConfChangeCodec.encode({ id: 0n, type: 0, nodeId: 0n, context: new Uint8Array(0), ...c }),
   }));
-  const { added, hardState } = soleMember({
+  const { added, hardState } = planForceNewCluster({
     config: { initialAdvertisePeerUrls: ['http://new:2', 'http://new:1'], maxLearners: 1 },
     memberId: 1n,
     backend: { consistentIndex: 10 + applied, get: (b, k) => store.get(b, k), entries: (b) => store.entries(b) },

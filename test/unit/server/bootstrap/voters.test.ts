@@ -5,7 +5,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { migrateFromEtcd } from '../../../../src/server/offline/move.ts';
-import { migrateStorage } from '../../../../src/server/offline/storage-version.ts';
+import { migrateStorageVersion } from '../../../../src/server/offline/storage-version.ts';
 import { openAt, toolOn } from '../offline/harness.ts';
 import { clock, keptLog, type Member, startOn } from './harness.ts';
 
@@ -45,7 +45,7 @@ describe('refused configuration changes', () => {
     const tool = toolOn(disk);
     // Another program's write: the file counts from now on.
     if (version === '3.7') await defragDataDir(tool, 'data');
-    else await migrateStorage(tool, { dataDir: 'data', target: { major: 3, minor: 5 }, force: false });
+    else await migrateStorageVersion(tool, { dataDir: 'data', target: { major: 3, minor: 5 }, force: false });
     await migrateFromEtcd(tool, { dataDir: 'data', walDir: '', to: 'moved', toWalDir: '' });
     for (const dataDir of ['data', 'moved']) {
       const { log, lines } = keptLog();

@@ -1,12 +1,12 @@
 // What becomes of single values: which mean the default, where the limits lie, and what is allowed and remarked on.
 import { describe, expect, it } from 'vitest';
-import { buildConfig, logLevelOf, parseInitialCluster, type BuiltConfig } from '../../../../src/server/config/build-config.ts';
+import { buildServerConfig, parseZapLogLevel, parseInitialCluster, type ServerConfigResult } from '../../../../src/server/config/build-config.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { parseLogRotation } from '../../../../src/server/config/log-rotation.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 
-const built = (...argv: readonly string[]): BuiltConfig =>
-  buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+const built = (...argv: readonly string[]): ServerConfigResult =>
+  buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
 
 describe('a value', () => {
   it.each<[flag: string, key: keyof ServerConfig, values: Readonly<Record<string, unknown>>]>([
@@ -130,7 +130,7 @@ describe('tracing', () => {
 
 describe('logs', () => {
   it('have the levels of zap, in small letters or capitals', () => {
-    expect(['', 'info', 'WARN', 'warning', 'fatal', 'Info', 'loud'].map(logLevelOf)).toEqual([
+    expect(['', 'info', 'WARN', 'warning', 'fatal', 'Info', 'loud'].map(parseZapLogLevel)).toEqual([
       'info',
       'info',
       'warn',

@@ -1,12 +1,12 @@
 // Flags, environment and config file as etcd takes them, with etcd's words for what it refuses.
 import { describe, expect, it } from 'vitest';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { flagTable } from '../../../../src/server/config/flag-table.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 import { ConfigError } from '../../../../src/server/config/config-error.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { parseYamlText } from '../../../../src/server/config/yaml-text.ts';
-import { helpText } from '../../../../src/server/config/usage.ts';
+import { parseConfigYaml } from '../../../../src/server/config/yaml-text.ts';
+import { serverHelpText } from '../../../../src/server/config/usage.ts';
 
 interface Given {
   readonly argv?: readonly string[];
@@ -14,18 +14,18 @@ interface Given {
   readonly file?: string;
 }
 
-const read = ({ argv = [], env = {}, file }: Given): ReturnType<typeof readOptions> =>
-  readOptions({
+const read = ({ argv = [], env = {}, file }: Given): ReturnType<typeof readServerOptions> =>
+  readServerOptions({
     argv,
     env,
     readFile: (path) => {
       if (file === undefined) throw new Error(`open ${path}: no such file or directory`);
       return file;
     },
-    parseYaml: parseYamlText,
+    parseYaml: parseConfigYaml,
   });
 
-const config = (given: Given): ServerConfig => buildConfig(read(given)).config;
+const config = (given: Given): ServerConfig => buildServerConfig(read(given)).config;
 
 const refusal = (given: Given): { kind: string; message: string } => {
   try {
@@ -103,7 +103,7 @@ describe('the command line', () => {
 
   it('refuses what cannot be had only when it is asked for', () => {
     expect(() => config({ argv: ['--memory-mlock=false', '--cert-file='] })).not.toThrow();
-    for (const flag of flagTable) {
+    for (const flag of serverFlagTable) {
       if (flag.reason === undefined || flag.kind !== 'bool') continue;
       const other = flag.value === 'true' ? 'false' : 'true';
       expect(refusal({ argv: [`--${flag.name}=${other}`] }).message).toContain(`--${flag.name} is not supported by this build`);
@@ -145,7 +145,7 @@ describe('defaults', () => {
   });
 
   it('advertise the address of this machine where all of its addresses are listened on', () => {
-    const at = (host: string | undefined, ...argv: string[]): ReturnType<typeof buildConfig> => buildConfig(read({ argv }), () => host);
+    const at = (host: string | undefined, ...argv: string[]): ReturnType<typeof buildServerConfig> => buildServerConfig(read({ argv }), () => host);
     const everywhere = ['--listen-peer-urls=http://0.0.0.0:31946', '--listen-client-urls=http://0.0.0.0:31947'];
     const clients = '--advertise-client-urls=http://localhost:2379';
     const { config: c, remarks } = at('192.0.2.2', ...everywhere, clients);
@@ -206,7 +206,7 @@ it('an advertised URL names a host that others can read', () => {
 describe('the environment', () => {
   it('fills in what flags leave out', () => {
     const options = read({ argv: ['--name', 'a'], env: { ETCD_DATA_DIR: 'd', ETCD_MAX_TXN_OPS: '3', ETCD_QUOTA_BACKEND_BYTES: '' } });
-    const { config: c, remarks } = buildConfig(options);
+    const { config: c, remarks } = buildServerConfig(options);
     expect([c.name, c.dataDir, c.maxTxnOps]).toEqual(['a', 'd', 3]);
     expect(remarks.filter((r) => r.message === 'recognized and used environment variable')).toHaveLength(2);
   });
@@ -310,6 +310,6 @@ describe('a config file', () => {
 });
 
 it('--help names every flag', () => {
-  const text = helpText('etcd');
-  for (const flag of flagTable) if (flag.kind !== 'ignored' && flag.section !== 'Meta') expect(text).toContain(`--${flag.name} `);
+  const text = serverHelpText('etcd');
+  for (const flag of serverFlagTable) if (flag.kind !== 'ignored' && flag.section !== 'Meta') expect(text).toContain(`--${flag.name} `);
 });

@@ -1,7 +1,7 @@
 // The flags by name: etcd's, as one of its releases had them, and those of this program alone.
 import { describe, expect, it } from 'vitest';
 import { surfaceTable } from '../../../conformance/surface/surface-table.ts';
-import { featureGates, flagTable } from '../../../../src/server/config/flag-table.ts';
+import { featureGates, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 
 /** Of this program alone: name, kind and default. */
 const own = [
@@ -24,20 +24,20 @@ const ofEtcd = rows.filter((row) => row['program'] === 'etcd');
 describe('a flag', () => {
   it('of etcd is here, under its key in a config file', () => {
     const keys = ofEtcd.map((row) => [(row['name'] ?? '').replace(/^--/, ''), row['config_key']]);
-    const known = new Map(flagTable.map((flag) => [flag.name, flag.key ?? '']));
+    const known = new Map(serverFlagTable.map((flag) => [flag.name, flag.key ?? '']));
     expect(keys.length).toBeGreaterThan(100);
     expect(keys.filter(([name = '', key]) => known.get(name) !== key)).toEqual([]);
   });
 
   it('that etcd does not have is one of these', () => {
     const names = new Set(ofEtcd.map((row) => (row['name'] ?? '').replace(/^--/, '')));
-    const others = flagTable.filter((flag) => !names.has(flag.name)).map(({ name, kind, value }) => [name, kind, value]);
+    const others = serverFlagTable.filter((flag) => !names.has(flag.name)).map(({ name, kind, value }) => [name, kind, value]);
     expect(others).toEqual(expect.arrayContaining(own.map((flag) => [...flag])));
-    for (const [name] of own) expect(flagTable.find((flag) => flag.name === name)?.key, name).toBe(name);
+    for (const [name] of own) expect(serverFlagTable.find((flag) => flag.name === name)?.key, name).toBe(name);
   });
 
   it('is there once', () => {
-    expect(new Set(flagTable.map((flag) => flag.name)).size).toBe(flagTable.length);
+    expect(new Set(serverFlagTable.map((flag) => flag.name)).size).toBe(serverFlagTable.length);
   });
 });
 

@@ -1,10 +1,10 @@
 // Texts as Go's strconv, time and net/url take them, or refuse them, in their words.
 import { describe, expect, it } from 'vitest';
-import { readBool } from '../../../../src/base/strconv.ts';
-import { type FlagDef, flagTable } from '../../../../src/server/config/flag-table.ts';
-import { flagText, type FlagValue, parseFlagValue, parseRetention, parseUrls } from '../../../../src/server/config/flag-values.ts';
+import { parseGoBool } from '../../../../src/base/strconv.ts';
+import { type ServerFlagDef, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
+import { formatServerFlagValue, type ServerFlagValue, parseFlagValue, parseCompactionRetention, parseUrlListFlag } from '../../../../src/server/config/flag-values.ts';
 
-const parse = (name: string, text: string): FlagValue => parseFlagValue(flagTable.find((flag) => flag.name === name) as FlagDef, text);
+const parse = (name: string, text: string): ServerFlagValue => parseFlagValue(serverFlagTable.find((flag) => flag.name === name) as ServerFlagDef, text);
 const outcome = (run: () => unknown): unknown => {
   try {
     return run();
@@ -56,15 +56,15 @@ describe('a number', () => {
   ])('of 32 bits: %s', (text, expected) => expect(outcome(() => parse('max-concurrent-streams', text))).toBe(expected));
 
   it('is no truth, which has words of its own', () => {
-    expect(['1', 't', 'T', 'true', 'TRUE', 'True'].map(readBool)).toEqual(Array(6).fill(true));
-    expect(['0', 'f', 'F', 'false', 'FALSE', 'False'].map(readBool)).toEqual(Array(6).fill(false));
-    expect(['', 'yes', 'tRUE', '2'].map(readBool)).toEqual(Array(4).fill(undefined));
+    expect(['1', 't', 'T', 'true', 'TRUE', 'True'].map(parseGoBool)).toEqual(Array(6).fill(true));
+    expect(['0', 'f', 'F', 'false', 'FALSE', 'False'].map(parseGoBool)).toEqual(Array(6).fill(false));
+    expect(['', 'yes', 'tRUE', '2'].map(parseGoBool)).toEqual(Array(4).fill(undefined));
   });
 });
 
 describe('a list', () => {
   it('of URLs is sorted, and without text the default', () => {
-    expect(parseUrls(' http://b:2 ,https://a:1,unix:///x/y,http://[::1]:3')).toEqual([
+    expect(parseUrlListFlag(' http://b:2 ,https://a:1,unix:///x/y,http://[::1]:3')).toEqual([
       'http://[::1]:3',
       'http://b:2',
       'https://a:1',
@@ -86,10 +86,10 @@ describe('a list', () => {
     ['http://[::1]:b', 'parse "http://[::1]:b": invalid port ":b" after host'],
     ['http://a:', 'URL address does not have the form "host:port": http://a:'],
     ['http://a:1/', 'URL must not contain a path: http://a:1/'],
-  ])('of URLs has no %s', (text, message) => expect(() => parseUrls(`http://a:1,${text}`)).toThrow(message));
+  ])('of URLs has no %s', (text, message) => expect(() => parseUrlListFlag(`http://a:1,${text}`)).toThrow(message));
 
   it('of origins may leave out the port that goes with the scheme, as browsers do', () => {
-    const cors = flagTable.find((flag) => flag.name === 'cors') as FlagDef;
+    const cors = serverFlagTable.find((flag) => flag.name === 'cors') as ServerFlagDef;
     expect(parseFlagValue(cors, 'https://ui.example,http://[::1],http://a:8080')).toEqual([
       'http://[::1]',
       'http://a:8080',
@@ -153,7 +153,7 @@ describe('how much auto-compaction keeps', () => {
       ] as const
     ).map(([text, why]): [string, unknown, unknown] => [text, `refused: time: ${why}`, `refused: time: ${why}`]),
   ])('%s, in hours and in revisions', (text, periodic, revision) => {
-    expect([outcome(() => parseRetention('periodic', text)), outcome(() => parseRetention('revision', text))]).toEqual([
+    expect([outcome(() => parseCompactionRetention('periodic', text)), outcome(() => parseCompactionRetention('revision', text))]).toEqual([
       periodic,
       revision,
     ]);
@@ -161,6 +161,6 @@ describe('how much auto-compaction keeps', () => {
 });
 
 it('a value is told as the text that gives it', () => {
-  const texts = [parse('feature-gates', 'AllAlpha=true,AllBeta=false'), parse('host-whitelist', 'a,b'), 7, true, 'x'].map(flagText);
+  const texts = [parse('feature-gates', 'AllAlpha=true,AllBeta=false'), parse('host-whitelist', 'a,b'), 7, true, 'x'].map(formatServerFlagValue);
   expect(texts).toEqual(['AllAlpha=true,AllBeta=false', 'a,b', '7', 'true', 'x']);
 });

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { joinAddress } from '../../../../src/server/config/join.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { parseJoinAddress } from '../../../../src/server/config/join.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 
 const built = (...argv: readonly string[]) =>
-  buildConfig(readOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }), () => '10.0.0.4').config;
+  buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }), () => '10.0.0.4').config;
 
 it('takes hosts with and without port, and URLs', () => {
   const hosts = 'm1,m2:1234,https://m3,http://10.0.0.1:99/,[::1],fe80::1,[::1]:7';
@@ -13,8 +13,8 @@ it('takes hosts with and without port, and URLs', () => {
     ['m1:2379', 'm2:1234', 'https://m3:2379', 'http://10.0.0.1:99', '[::1]:2379', '[fe80::1]:2379', '[::1]:7'], //
   );
   expect(initialClusterState).toBe('existing');
-  expect(joinAddress('https://m3')).toEqual({ host: 'm3', port: 2379 });
-  expect(joinAddress('a b')).toBeUndefined();
+  expect(parseJoinAddress('https://m3')).toEqual({ host: 'm3', port: 2379 });
+  expect(parseJoinAddress('a b')).toBeUndefined();
   for (const bad of ['a b', 'm1:x', 'ftp://m1', 'm1/path', 'm1,'])
     expect(() => built('--join', bad), bad).toThrow(/^--join: .* is neither HOST/);
 });

@@ -1,7 +1,7 @@
 // Where a value comes from: the command line, else the environment; or a file alone.
 import { describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../../src/server/config/config-error.ts';
-import { type Options, readOptions } from '../../../../src/server/config/options.ts';
+import { type RawServerOptions, readServerOptions } from '../../../../src/server/config/options.ts';
 
 interface Given {
   readonly argv?: readonly string[];
@@ -11,8 +11,8 @@ interface Given {
 }
 
 const asked: string[] = [];
-const read = ({ argv = [], env = {}, file }: Given): Options =>
-  readOptions({ argv, env, readFile: (path) => (asked.push(path), ''), parseYaml: () => file });
+const read = ({ argv = [], env = {}, file }: Given): RawServerOptions =>
+  readServerOptions({ argv, env, readFile: (path) => (asked.push(path), ''), parseYaml: () => file });
 const warnings = (given: Given): unknown[] =>
   read(given)
     .remarks.filter((r) => r.level === 'warn')

@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { getCiphers } from 'node:tls';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
-import { cipherList } from '../../../../src/server/config/tls.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { toOpenSslCipherList } from '../../../../src/server/config/tls.ts';
 
 const noFile = (): never => {
   throw new Error('no file');
 };
 function build(argv: readonly string[]) {
-  return buildConfig(readOptions({ argv, env: {}, readFile: noFile, parseYaml: noFile }));
+  return buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFile, parseYaml: noFile }));
 }
 const secure = ['--listen-client-urls=https://127.0.0.1:1', '--advertise-client-urls=https://127.0.0.1:1'];
 
 describe('TLS flags', () => {
   it('S-022: offers forward secrecy and authenticated encryption alone by default', () => {
-    const names = cipherList([]).split(':');
+    const names = toOpenSslCipherList([]).split(':');
     expect(names.every((n) => /^(TLS_|ECDHE-)/.test(n) && /GCM|CHACHA20/.test(n))).toBe(true);
     for (const name of names) expect(getCiphers()).toContain(name.toLowerCase());
   });

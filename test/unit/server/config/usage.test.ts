@@ -1,11 +1,11 @@
 // What --help and --version say, under either name of the program.
 import { expect, it } from 'vitest';
-import { release, serverVersion } from '../../../../src/base/version.ts';
-import { featureGates, flagTable } from '../../../../src/server/config/flag-table.ts';
-import { helpText, usageText, versionText } from '../../../../src/server/config/usage.ts';
+import { tsetcdVersion, etcdServerVersion } from '../../../../src/base/version.ts';
+import { featureGates, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
+import { serverHelpText, serverUsageText, serverVersionText } from '../../../../src/server/config/usage.ts';
 
 it('the program goes by the name it was called with', () => {
-  const commands = (program: string): string[] => usageText(program).match(/^ {2}\S.*$/gm) ?? [];
+  const commands = (program: string): string[] => serverUsageText(program).match(/^ {2}\S.*$/gm) ?? [];
   expect(commands('etcd')).toEqual([
     '  etcd [flags]',
     '  etcd --version',
@@ -19,17 +19,17 @@ it('the program goes by the name it was called with', () => {
 });
 
 it('the help begins with three examples, which the flags of a member can say', () => {
-  const [first, ...lines] = helpText('tsetcd server').split('\n\nUsage:')[0]?.split('\n') ?? [];
+  const [first, ...lines] = serverHelpText('tsetcd server').split('\n\nUsage:')[0]?.split('\n') ?? [];
   expect(first).toBe('Examples:');
   const examples = lines.filter((line) => line.startsWith('  tsetcd server'));
   expect(examples).toHaveLength(3);
-  const names = new Set(flagTable.map((flag) => `--${flag.name}`));
+  const names = new Set(serverFlagTable.map((flag) => `--${flag.name}`));
   for (const flag of examples.join(' ').match(/--[a-z-]+/g) ?? []) expect(names).toContain(flag);
 });
 
 it('flags stand under their sections, each once, with their defaults', () => {
-  const lines = helpText('etcd').split('\n');
-  const shown = flagTable.filter((flag) => flag.kind !== 'ignored' && flag.section !== 'Meta');
+  const lines = serverHelpText('etcd').split('\n');
+  const shown = serverFlagTable.filter((flag) => flag.kind !== 'ignored' && flag.section !== 'Meta');
   const titles = [...new Set(shown.map((flag) => `${flag.section}:`))];
   expect(lines.filter((line) => titles.includes(line))).toEqual(titles);
   expect(lines.filter((line) => /^ {2}--\S+ '/.test(line))).toEqual(
@@ -47,7 +47,7 @@ it('flags stand under their sections, each once, with their defaults', () => {
 });
 
 it('the version has etcd’s four lines', () => {
-  expect(versionText({ runtime: 'node v22', os: 'linux', arch: 'amd64' })).toBe(
-    `etcd Version: ${serverVersion}\nGit SHA: tsetcd ${release}\nGo Version: node v22\nGo OS/Arch: linux/amd64\n`,
+  expect(serverVersionText({ runtime: 'node v22', os: 'linux', arch: 'amd64' })).toBe(
+    `etcd Version: ${etcdServerVersion}\nGit SHA: tsetcd ${tsetcdVersion}\nGo Version: node v22\nGo OS/Arch: linux/amd64\n`,
   );
 });

@@ -4,9 +4,9 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { RealRandom } from '../../../../src/host/real-random.ts';
 import type { MemberId, Message } from '../../../../src/raft/types.ts';
-import { SimpleTokens } from '../../../../src/server/auth/simple-tokens.ts';
-import { buildConfig } from '../../../../src/server/config/build-config.ts';
-import { readOptions } from '../../../../src/server/config/options.ts';
+import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { PeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
 import { type RunningServer, startServer } from '../../../../src/server/server.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
@@ -36,8 +36,8 @@ export class TestCluster {
 
   async startOne(name: string, flags: readonly string[] = []): Promise<void> {
     const peers = this.#names.map((n) => `${n}=http://${n}.test:2380`).join(',');
-    const { config } = buildConfig(
-      readOptions({
+    const { config } = buildServerConfig(
+      readServerOptions({
         argv: [
           `--name=${name}`,
           `--data-dir=${name}`,
@@ -97,7 +97,7 @@ export class TestCluster {
       random: new RealRandom(),
       log: silentLog,
       hasher: { hash: (_p, _c, done) => done(undefined, ''), compare: (_p, _h, done) => done(undefined, false), close() {} },
-      tokens: new SimpleTokens({ clock, random: new RealRandom(), ttlMs: 1000 }),
+      tokens: new SimpleTokenProvider({ clock, random: new RealRandom(), ttlMs: 1000 }),
       runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
       listen: false,
       transport,

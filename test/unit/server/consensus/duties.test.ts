@@ -1,18 +1,18 @@
 // What a member proposes on its own account, and what it must not: in another's term, twice, or after its stop.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { ApplyResult, AuthInfo, Completion } from '../../../../src/api/proposal.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { ApplyResult, AuthInfo, ProposalCallback } from '../../../../src/api/proposal.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { utf8, utf8Text } from '../../../../src/base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { Duties, type DutiesOptions } from '../../../../src/server/consensus/duties.ts';
+import { MemberBackgroundTasks, type MemberBackgroundTasksOptions } from '../../../../src/server/consensus/duties.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Proposed {
-  readonly request: Init<InternalRaftRequest>;
+  readonly request: MessageInit<InternalRaftRequest>;
   readonly auth: AuthInfo | undefined;
-  readonly completion: Completion;
+  readonly completion: ProposalCallback;
   readonly onlyInTerm: number;
 }
 
@@ -43,10 +43,10 @@ class Bench {
   readonly gone = new Set<bigint>();
   checkpoints: { id: bigint; remainingTtl: number }[] = [];
   readonly reads: ((error: Status | undefined) => void)[] = [];
-  readonly duties: Duties;
+  readonly duties: MemberBackgroundTasks;
 
   constructor(config: { readonly leaseCheckpoint?: boolean } = {}) {
-    this.duties = new Duties({
+    this.duties = new MemberBackgroundTasks({
       config: { name: 'a', advertiseClientUrls: ['http://a:1'], ...config },
       memberId: 1n,
       serverVersion: '3.7.1',
@@ -59,7 +59,7 @@ class Bench {
         checkpointsDue: (max: number) => this.checkpoints.splice(0, max),
       },
       proposals: {
-        propose: (request: Init<InternalRaftRequest>, auth: AuthInfo | undefined, completion: Completion, onlyInTerm = 0) =>
+        propose: (request: MessageInit<InternalRaftRequest>, auth: AuthInfo | undefined, completion: ProposalCallback, onlyInTerm = 0) =>
           this.proposed.push({ request, auth, completion, onlyInTerm }),
       },
       reads: { read: (done: (error: Status | undefined) => void) => this.reads.push(done) },
@@ -72,12 +72,12 @@ class Bench {
       log: silentLog,
       timeoutMs: 7000,
       backend: () => ({
-        get: () => (this.storageVersion === undefined ? undefined : utf8(this.storageVersion)),
+        get: () => (this.storageVersion === undefined ? undefined : utf8Bytes(this.storageVersion)),
         put: (_bucket: string, _key: Uint8Array, value: Uint8Array) => (this.storageVersion = utf8Text(value)),
       }),
       snapshotNow: () => this.snapshots++,
       rootInfo: () => root,
-    } as unknown as DutiesOptions);
+    } as unknown as MemberBackgroundTasksOptions);
   }
 
   runFor(ms: number): void {

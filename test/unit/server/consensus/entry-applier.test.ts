@@ -1,15 +1,15 @@
 // One committed entry: whose answer it is, what is left out, and what follows from a full store.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { ApplyResult, Completion } from '../../../../src/api/proposal.ts';
+import type { ApplyResult, ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { type RaftMachine, StateType } from '../../../../src/raft/machine.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
 import { EntryApplier, type EntryApplierOptions } from '../../../../src/server/consensus/entry-applier.ts';
-import { Proposals, requestField } from '../../../../src/server/consensus/proposals.ts';
-import type { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
-import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+import { ProposalTracker, raftRequestFieldNumber } from '../../../../src/server/consensus/proposals.ts';
+import type { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
 let now: number;
 let log: Uint8Array[];
@@ -19,7 +19,7 @@ let outcome: ApplyResult | undefined;
 /** Keys of the puts that took effect, or the kind of another request. */
 let effects: string[];
 let answers: (Status | ApplyResult | undefined)[];
-let proposals: Proposals;
+let proposals: ProposalTracker;
 let applier: EntryApplier;
 let cluster: { version: string | undefined };
 let mustWait: boolean;
@@ -31,7 +31,7 @@ let measured: [string, number][];
 let pace: { isOver(): boolean };
 
 const done = (error?: Status): ApplyResult => ({ error, rev: 2, body: [], whenCompacted: undefined });
-const completion: Completion = { complete: (error, result) => answers.push(error ?? result) };
+const completion: ProposalCallback = { complete: (error, result) => answers.push(error ?? result) };
 const entryOf = (Data: Uint8Array): Entry => ({ Type: 0, Term: 2, Index: 5, Data });
 /** An entry of another member. */
 const foreign = (request: object): Entry =>
@@ -51,14 +51,14 @@ beforeEach(() => {
   const logger = { ...silentLog, info: note, warn: note } as Log;
   raft = { state: StateType.Leader, lead: 1n, term: 2 };
   const take = (...data: Uint8Array[]): string => (log.push(...data), 'ok');
-  proposals = new Proposals({
+  proposals = new ProposalTracker({
     raft: Object.assign(raft, { propose: take, proposeBatch: (data: Uint8Array[]) => take(...data) }) as unknown as RaftMachine,
-    ids: new RequestIds(1n, 0),
+    ids: new RequestIdGenerator(1n, 0),
     maxRequestBytes: 1 << 20,
     timeoutMs: 7000,
     mono: () => now,
     wake: () => undefined,
-    spans: {} as RaftSpans,
+    spans: {} as RaftTraceSpans,
     timeoutStatus: () => errors.timeout,
   });
   applier = new EntryApplier({
@@ -88,7 +88,7 @@ beforeEach(() => {
 });
 
 const put = (key: string): void => {
-  proposals.proposeEncoded(requestField.put, PutRequest.encode({ key: Buffer.from(key) }), undefined, completion);
+  proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode({ key: Buffer.from(key) }), undefined, completion);
   proposals.feed();
 };
 
@@ -150,7 +150,7 @@ describe('an entry', () => {
   });
 
   it('is slow when it takes longer than the warning time', () => {
-    applier.sliceBegins(0);
+    applier.beginApplySlice(0);
     for (const ms of [100, 101, 50]) {
       now += ms;
       applier.apply(foreign({ put: { key: Buffer.from('x') } }), Infinity);
@@ -159,14 +159,14 @@ describe('an entry', () => {
     expect(measured.map(([, ms]) => ms)).toEqual([100, 101, 50]);
     // The next one begins with its slice, not with the end of the one before.
     now = 1000;
-    applier.sliceBegins(990);
+    applier.beginApplySlice(990);
     applier.apply(foreign({ put: { key: Buffer.from('x') } }), Infinity);
     expect(measured.at(-1)).toEqual(['x', 10]);
   });
 
   it('that takes several turns has until the end of each, and is measured from its beginning', () => {
     outcome = undefined;
-    applier.sliceBegins(10);
+    applier.beginApplySlice(10);
     const entry = foreign({ put: { key: Buffer.from('long') } });
     applier.apply(entry, 15);
     for (const [untilMs, at, over] of [
@@ -179,7 +179,7 @@ describe('an entry', () => {
       now = at;
       expect(pace.isOver()).toBe(over);
     }
-    applier.sliceBegins(20);
+    applier.beginApplySlice(20);
     outcome = done();
     applier.apply(entry, 30);
     expect(measured).toEqual([['long', 15]]);
@@ -188,7 +188,7 @@ describe('an entry', () => {
   it('is let go of once it is applied: its proposal stays in line for its timeout', () => {
     const claimed = vi.spyOn(proposals, 'claimLed');
     const message = { ...PutRequest.create(), key: Buffer.from('a') };
-    proposals.proposeEncoded(requestField.put, PutRequest.encode(message), undefined, completion, message);
+    proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode(message), undefined, completion, message);
     proposals.feed();
     applier.apply(entryOf(log[0] as Uint8Array), Infinity);
     expect(claimed.mock.results[0]?.value).toMatchObject({ data: undefined, message: undefined });
@@ -198,9 +198,9 @@ describe('an entry', () => {
     const decode = vi.spyOn(InternalRaftRequest, 'decode');
     const put = { ...PutRequest.create(), key: Buffer.from('a') };
     const [txn, deleteRange] = [TxnRequest.create(), DeleteRangeRequest.create()];
-    proposals.proposeEncoded(requestField.put, PutRequest.encode(put), undefined, completion, put);
-    proposals.proposeEncoded(requestField.txn, TxnRequest.encode(txn), undefined, completion, txn);
-    proposals.proposeEncoded(requestField.deleteRange, DeleteRangeRequest.encode(deleteRange), undefined, completion, deleteRange);
+    proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode(put), undefined, completion, put);
+    proposals.proposeEncoded(raftRequestFieldNumber.txn, TxnRequest.encode(txn), undefined, completion, txn);
+    proposals.proposeEncoded(raftRequestFieldNumber.deleteRange, DeleteRangeRequest.encode(deleteRange), undefined, completion, deleteRange);
     proposals.feed();
     for (const data of log) applier.apply(entryOf(data), Infinity);
     expect(decode).not.toHaveBeenCalled();

@@ -1,7 +1,7 @@
 // How soon a member that was started campaigns: alone at once, with others once one of them can be talked to.
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { FirstElection, type FirstElectionOptions } from '../../../../src/server/consensus/first-election.ts';
+import { InitialCampaign, type InitialCampaignOptions } from '../../../../src/server/consensus/first-election.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Start {
@@ -20,11 +20,11 @@ class Bench {
   wakes = 0;
   soleVoter: boolean;
   active = new Set<bigint>();
-  readonly election: FirstElection;
+  readonly election: InitialCampaign;
 
   constructor({ members = 0, initialCluster = 1, state = 'new', advance = true, soleVoter = false, lead = 0n }: Start) {
     this.soleVoter = soleVoter;
-    this.election = new FirstElection({
+    this.election = new InitialCampaign({
       config: {
         electionMs: 1000,
         heartbeatMs: 100,
@@ -41,7 +41,7 @@ class Bench {
       leadership: { lead },
       soleVoter: () => this.soleVoter,
       wake: () => this.wakes++,
-    } as unknown as FirstElectionOptions);
+    } as unknown as InitialCampaignOptions);
   }
 
   start(): this {

@@ -1,17 +1,17 @@
 // Who waits for a leader, and who is told that there has been none for too long.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { StateType } from '../../../../src/raft/machine.ts';
-import { Leadership } from '../../../../src/server/consensus/leadership.ts';
+import { LeaderTracker } from '../../../../src/server/consensus/leadership.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const electionMs = 1000;
 let clock: FakeClock;
-let leadership: Leadership;
+let leadership: LeaderTracker;
 let told: unknown[];
 
 beforeEach(() => {
   clock = new FakeClock();
-  leadership = new Leadership(clock, electionMs);
+  leadership = new LeaderTracker(clock, electionMs);
   leadership.start();
   told = [];
 });

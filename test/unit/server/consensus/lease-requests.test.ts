@@ -1,19 +1,19 @@
 // Who answers for a lease's time: the leader that is sure to be one, here or elsewhere, and nobody when there is none.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { ApplyResult, Completion } from '../../../../src/api/proposal.ts';
+import type { ApplyResult, ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { StateType } from '../../../../src/raft/machine.ts';
 import type { LeaseInfo } from '../../../../src/server/consensus/facade.ts';
-import { Leadership } from '../../../../src/server/consensus/leadership.ts';
-import { LeaseRequests, type LeaseRequestsOptions } from '../../../../src/server/consensus/lease-requests.ts';
+import { LeaderTracker } from '../../../../src/server/consensus/leadership.ts';
+import { LeaseRequestRouter, type LeaseRequestRouterOptions } from '../../../../src/server/consensus/lease-requests.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const applied: ApplyResult = { error: undefined, rev: 1, body: [], whenCompacted: undefined };
 type Answer = (error: Status | undefined, value: unknown) => void;
 
 let clock: FakeClock;
-let leadership: Leadership;
+let leadership: LeaderTracker;
 let lease: { id: bigint; ttl: number; remainingTtl: number; isCheckpointComing?: boolean } | undefined;
 let ended: boolean;
 let settled: (() => void)[];
@@ -21,20 +21,20 @@ let isPrimary: boolean;
 let loop: { applied: number; lastTickMs: number };
 let raft: { commit: number; term: number };
 let quorum: ((error: Status | undefined) => void)[];
-let proposed: { readonly request: unknown; readonly completion: Completion; readonly term: number }[];
+let proposed: { readonly request: unknown; readonly completion: ProposalCallback; readonly term: number }[];
 /** Questions to other members. */
 let asked: { readonly lead: bigint; readonly answer: Answer }[];
 let answers: unknown[];
 let remaining: number | undefined;
 /** Of the lease, sorted. */
 let keys: Buffer[];
-let requests: LeaseRequests;
+let requests: LeaseRequestRouter;
 
 afterEach(() => setFailpoints(undefined));
 
 beforeEach(() => {
   clock = new FakeClock();
-  leadership = new Leadership(clock, 1000);
+  leadership = new LeaderTracker(clock, 1000);
   leadership.update({ lead: 1n, state: StateType.Leader });
   lease = { id: 7n, ttl: 60, remainingTtl: 0 };
   [ended, isPrimary, remaining] = [false, true, 33];
@@ -43,7 +43,7 @@ beforeEach(() => {
   [settled, quorum, proposed, asked, answers] = [[], [], [], [], []];
   keys = [Buffer.from('k')];
   const ask = (lead: bigint, ...rest: unknown[]): void => void asked.push({ lead, answer: rest.at(-1) as Answer });
-  requests = new LeaseRequests({
+  requests = new LeaseRequestRouter({
     config: { heartbeatMs: 100, electionMs: 1000 },
     memberId: 1n,
     clock,
@@ -53,13 +53,13 @@ beforeEach(() => {
         return isPrimary;
       },
       isEnded: () => ended,
-      whenSettled: (_id: bigint, fn: () => void) => settled.push(fn),
+      whenRevokedOrDemoted: (_id: bigint, fn: () => void) => settled.push(fn),
       lookup: (id: bigint) => (id === lease?.id ? lease : undefined),
       renew: (id: bigint) => (id === lease?.id ? lease.ttl : undefined),
       remaining: () => remaining,
     },
     proposals: {
-      propose: (request: unknown, _auth: undefined, completion: Completion, term: number) => proposed.push({ request, completion, term }),
+      propose: (request: unknown, _auth: undefined, completion: ProposalCallback, term: number) => proposed.push({ request, completion, term }),
     },
     reads: { read: (done: (error: Status | undefined) => void) => quorum.push(done) },
     leadership,
@@ -69,7 +69,7 @@ beforeEach(() => {
     backend: () => ({
       leaseKeys: (_id: bigint, max: number, from: Uint8Array) => keys.filter((key) => Buffer.compare(key, from) >= 0).slice(0, max),
     }),
-  } as unknown as LeaseRequestsOptions);
+  } as unknown as LeaseRequestRouterOptions);
 });
 
 const renew = (id = 7n): void => requests.renew(id, (error, ttl) => answers.push(error ?? ttl));

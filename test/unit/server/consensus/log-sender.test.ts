@@ -3,8 +3,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { RaftMachine } from '../../../../src/raft/machine.ts';
 import type { Entry, Message } from '../../../../src/raft/types.ts';
-import type { DurableLog } from '../../../../src/server/consensus/durable.ts';
-import { LogSender } from '../../../../src/server/consensus/log-sender.ts';
+import type { DurableRaftLog } from '../../../../src/server/consensus/durable.ts';
+import { WalCatchUpSender } from '../../../../src/server/consensus/log-sender.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const all: Entry[] = Array.from({ length: 100 }, (_, i) => ({ Type: 0, Term: i < 50 ? 1 : 2, Index: i + 1, Data: new Uint8Array(3) }));
@@ -19,7 +19,7 @@ let onDisk: number;
 let closed: number;
 /** After so many messages another member leads. */
 let messagesInTerm: number;
-let sender: LogSender;
+let sender: WalCatchUpSender;
 
 /** As a follower handles a MsgApp, and the leader's raft the answer. */
 function take(m: Message): void {
@@ -61,9 +61,9 @@ beforeEach(() => {
       close: () => closed++,
     };
   };
-  sender = new LogSender({
+  sender = new WalCatchUpSender({
     raft: machine as unknown as RaftMachine,
-    log: { history } as unknown as DurableLog,
+    log: { history } as unknown as DurableRaftLog,
     transport: { send: (messages) => messages.forEach(take) },
     clock,
     logger: silentLog,

@@ -1,16 +1,16 @@
 // A change of the members on its way: what is proposed, what it does to store, raft and peers when it is applied, and what its proposer is told.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
-import type { Completion } from '../../../../src/api/proposal.ts';
+import type { ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { StateType } from '../../../../src/raft/machine.ts';
 import { type ConfChange, ConfChangeType, type Entry } from '../../../../src/raft/types.ts';
-import type { MemberDone } from '../../../../src/server/consensus/facade.ts';
-import { Leadership } from '../../../../src/server/consensus/leadership.ts';
-import { MemberChanges, type MemberChangesOptions } from '../../../../src/server/consensus/member-changes.ts';
-import { Cluster, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { memberId } from '../../../../src/server/membership/ids.ts';
+import type { MemberChangeCallback } from '../../../../src/server/consensus/facade.ts';
+import { LeaderTracker } from '../../../../src/server/consensus/leadership.ts';
+import { MembershipChanger, type MembershipChangerOptions } from '../../../../src/server/consensus/member-changes.ts';
+import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMemberContext, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -28,29 +28,29 @@ const member = (id: bigint, more: Partial<ClusterMember> = {}): ClusterMember =>
 });
 
 let clock: FakeClock;
-let cluster: Cluster;
-let leadership: Leadership;
+let cluster: ClusterMembership;
+let leadership: LeaderTracker;
 let raft: { state: StateType; progress: Map<bigint, { match: number }> };
 /** What raft, store and transport are told, in its order. */
 let calls: string[];
 let proposed: ConfChange[];
-let waiting: Map<number, Completion>;
+let waiting: Map<number, ProposalCallback>;
 let active: Map<bigint, number>;
 let answers: unknown[];
 /** Questions to other members. */
-let asked: { readonly lead: bigint; readonly id: bigint; readonly done: MemberDone }[];
+let asked: { readonly lead: bigint; readonly id: bigint; readonly done: MemberChangeCallback }[];
 let config: { strictReconfigCheck: boolean; maxLearners: number };
 /** Whose votes count after a change. */
 let voters: bigint[];
-let changes: MemberChanges;
+let changes: MembershipChanger;
 
 /** This member is number 1 and leads two voters and a learner. */
 beforeEach(() => {
   clock = new FakeClock({ wallOffsetMs: 0 });
   clock.now = 62_000;
-  cluster = new Cluster(new ModelBackend(), 9n);
+  cluster = new ClusterMembership(new ModelBackend(), 9n);
   for (const m of [member(1n), member(2n), member(3n, { isLearner: true })]) cluster.add(m);
-  leadership = new Leadership(clock, 1000);
+  leadership = new LeaderTracker(clock, 1000);
   leadership.update({ lead: 1n, state: StateType.Leader });
   raft = { state: StateType.Leader, progress: new Map([1n, 2n, 3n].map((id) => [id, { match: 100 }])) };
   [calls, proposed, waiting, answers, asked] = [[], [], new Map(), [], []];
@@ -58,7 +58,7 @@ beforeEach(() => {
   config = { strictReconfigCheck: true, maxLearners: 1 };
   voters = [2n, 3n];
   let low = 0;
-  changes = new MemberChanges({
+  changes = new MembershipChanger({
     config,
     memberId: 1n,
     raft: {
@@ -79,10 +79,10 @@ beforeEach(() => {
       addPeer: (id: bigint, to: string[]) => calls.push(`add ${id} ${to.join()}`),
       removePeer: (id: bigint) => calls.push(`remove ${id}`),
       updatePeer: (id: bigint, to: string[]) => calls.push(`update ${id} ${to.join()}`),
-      promoteMember: (lead: bigint, id: bigint, done: MemberDone) => asked.push({ lead, id, done }),
+      promoteMember: (lead: bigint, id: bigint, done: MemberChangeCallback) => asked.push({ lead, id, done }),
     },
     proposals: {
-      wait: (number: number, completion: Completion) => waiting.set(number, completion),
+      wait: (number: number, completion: ProposalCallback) => waiting.set(number, completion),
       has: (id: bigint) => waiting.has(Number(id)),
       claim: (id: bigint) => {
         const completion = waiting.get(Number(id));
@@ -98,7 +98,7 @@ beforeEach(() => {
     backend: () => ({ setConfState: (state: unknown) => calls.push(`store ${String(state)}`) }),
     wake: () => calls.push('wake'),
     onRemoved: (mayBeNeeded: boolean) => calls.push(`gone, may be needed: ${mayBeNeeded}`),
-  } as unknown as MemberChangesOptions);
+  } as unknown as MembershipChangerOptions);
 });
 
 const runFor = (ms: number): void => {
@@ -106,7 +106,7 @@ const runFor = (ms: number): void => {
   while (clock.step(end - clock.now));
   clock.now = end;
 };
-const done: MemberDone = (error, result) => answers.push(error ?? result);
+const done: MemberChangeCallback = (error, result) => answers.push(error ?? result);
 const entry = (change: Partial<ConfChange>): Entry => ({
   Type: 1,
   Term: 4,
@@ -127,7 +127,7 @@ describe('what is proposed', () => {
   ])('%s has an id by its URLs and the second in which it was added', (_, isLearner, type) => {
     const peerUrls = ['http://new:2', 'http://new:1'];
     changes.add(peerUrls, isLearner, done);
-    const id = memberId({ peerUrls, clusterToken: '', addedAtSeconds: 62 });
+    const id = computeMemberId({ peerUrls, clusterToken: '', addedAtSeconds: 62 });
     const added = member(id, { peerUrls: ['http://new:1', 'http://new:2'], isLearner, name: '' });
     expect(lastProposed()).toEqual({ type, nodeId: id, member: added, isPromote: false });
   });
@@ -223,9 +223,9 @@ describe('an applied change', () => {
 
   it('is told to the one that was removed only once the store has it', () => {
     const tell = changes.apply(entry({ type: T.ConfChangeRemoveNode, nodeId: 2n }));
-    expect([cluster.isRemoved(2n), cluster.isRemovedForGood(2n)]).toEqual([true, false]);
+    expect([cluster.isRemoved(2n), cluster.isDurablyRemoved(2n)]).toEqual([true, false]);
     tell();
-    expect(cluster.isRemovedForGood(2n)).toBe(true);
+    expect(cluster.isDurablyRemoved(2n)).toBe(true);
   });
 
   it('stands in the members, and is answered with them when its index has moved', () => {

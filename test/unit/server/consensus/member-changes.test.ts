@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { MemberChanges, type MemberChangesOptions } from '../../../../src/server/consensus/member-changes.ts';
+import { MembershipChanger, type MembershipChangerOptions } from '../../../../src/server/consensus/member-changes.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 
 const minute = 60_000;
@@ -14,7 +14,7 @@ function bench(
   connectedAt: (id: bigint) => number = () => 0,
   unstarted: readonly bigint[] = [],
   learners: readonly bigint[] = [],
-): { changes: MemberChanges; proposed: () => number } {
+): { changes: MembershipChanger; proposed: () => number } {
   const ids = [...Array.from({ length: voters }, (_, i) => BigInt(i + 1)), ...learners];
   const members: ClusterMember[] = ids.map((id) => ({
     id,
@@ -24,7 +24,7 @@ function bench(
     isLearner: learners.includes(id),
   }));
   let proposed = 0;
-  const changes = new MemberChanges({
+  const changes = new MembershipChanger({
     config: { strictReconfigCheck: true },
     memberId: 1n,
     cluster: { members: () => members, member: (id: bigint) => members.find((m) => m.id === id) },
@@ -35,7 +35,7 @@ function bench(
     ids: { nextLow: () => 1, id: () => 1n },
     proposals: { wait: () => proposed++ },
     leadership: { wait: () => undefined },
-  } as unknown as MemberChangesOptions);
+  } as unknown as MembershipChangerOptions);
   return { changes, proposed: () => proposed };
 }
 
@@ -97,14 +97,14 @@ it('a member counts once it has been connected for five seconds', () => {
 it('a change goes to raft at once when there is a leader, and one that raft drops is answered', () => {
   for (const result of ['ok', 'dropped'] as const) {
     const calls: string[] = [];
-    const changes = new MemberChanges({
+    const changes = new MembershipChanger({
       config: { strictReconfigCheck: false },
       ids: { nextLow: () => 7, id: () => 7n },
       proposals: { wait: () => calls.push('wait'), has: () => true, abandon: (low: number) => calls.push(`abandon ${low}`) },
       leadership: { wait: (_ms: number, done: (lead: bigint) => void) => done(2n) },
       raft: { proposeConfChange: () => (calls.push('propose'), result) },
       wake: () => calls.push('wake'),
-    } as unknown as MemberChangesOptions);
+    } as unknown as MembershipChangerOptions);
     changes.remove(3n, () => undefined);
     expect(calls).toEqual(['wait', 'propose', ...(result === 'ok' ? [] : ['abandon 7']), 'wake']);
   }

@@ -539,7 +539,7 @@ it('tells those who want to know when it stops, and all that wait', () => {
 it('counts late heartbeats and slow entries, and knows when it began the newest one', () => {
   member.heartbeatLate(2n, 5);
   member.slowApplies += 2;
-  member.sliceBegins(50);
+  member.beginApplySlice(50);
   clock.now = 70;
   member.applyNormal({ Type: 0, Term: 4, Index: 5, Data: InternalRaftRequest.encode({ put: { key: Buffer.from('k') } }) }, Infinity);
   expect([member.heartbeatFailures, member.slowApplies, member.applyBeganMs]).toEqual([1, 2, 50]);

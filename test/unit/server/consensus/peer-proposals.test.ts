@@ -1,18 +1,18 @@
 import { beforeEach, expect, it } from 'vitest';
 import type { StepResult } from '../../../../src/raft/machine.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { PeerProposals } from '../../../../src/server/consensus/peer-proposals.ts';
+import { ForwardedProposalQueue } from '../../../../src/server/consensus/peer-proposals.ts';
 
 const electionMs = 1000;
 let taken: string[];
 let lead: bigint;
 /** A leader that hands over takes nothing. */
 let takes: boolean;
-let proposals: PeerProposals;
+let proposals: ForwardedProposalQueue;
 
 function proposal(name: string, bytes = 0): Message {
-  const m = newMessage(MessageType.MsgProp, 1n);
+  const m = newRaftMessage(MessageType.MsgProp, 1n);
   m.from = 2n;
   m.entries = [{ Type: 0, Term: 0, Index: 0, Data: Buffer.concat([Buffer.from(name), Buffer.alloc(bytes)]) }];
   return m;
@@ -32,7 +32,7 @@ beforeEach(() => {
       return 'ok';
     },
   };
-  proposals = new PeerProposals(raft, electionMs);
+  proposals = new ForwardedProposalQueue(raft, electionMs);
 });
 
 it('without a leader they wait, and go to the next one in their order, each once', () => {

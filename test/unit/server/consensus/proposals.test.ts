@@ -2,20 +2,20 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import type { Span } from '../../../../src/base/trace.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import type { TraceSpan } from '../../../../src/base/trace.ts';
 import { type RaftMachine, StateType, type StepResult } from '../../../../src/raft/machine.ts';
 import type { ApplyResult } from '../../../../src/api/proposal.ts';
-import { onComplete, Proposals, requestField } from '../../../../src/server/consensus/proposals.ts';
-import type { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
-import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+import { completionFromCallback, ProposalTracker, raftRequestFieldNumber } from '../../../../src/server/consensus/proposals.ts';
+import type { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
 const result: ApplyResult = { error: undefined, rev: 2, body: [], whenCompacted: undefined };
 let now: number;
 let raft: { state: StateType; lead: bigint; term: number };
 let log: Uint8Array[];
 let answers: (Status | ApplyResult | undefined)[];
-let proposals: Proposals;
+let proposals: ProposalTracker;
 /** What raft says to a proposal; it takes none of a batch of which it refuses one. */
 let verdict: (data: Uint8Array) => StepResult;
 let wakes: number;
@@ -31,9 +31,9 @@ beforeEach(() => {
     if (refused === undefined) log.push(...data);
     return refused ?? 'ok';
   };
-  proposals = new Proposals({
+  proposals = new ProposalTracker({
     raft: Object.assign(raft, { propose: take, proposeBatch: (data: Uint8Array[]) => take(...data) }) as unknown as RaftMachine,
-    ids: new RequestIds(1n, 0),
+    ids: new RequestIdGenerator(1n, 0),
     maxRequestBytes: 1 << 20,
     timeoutMs: 7000,
     mono: () => now,
@@ -41,14 +41,14 @@ beforeEach(() => {
     spans: {
       proposed: (data: Uint8Array) => spans.push(`proposed ${data.length}`),
       dropped: (data: Uint8Array) => spans.push(`dropped ${data.length}`),
-    } as unknown as RaftSpans,
+    } as unknown as RaftTraceSpans,
     timeoutStatus: () => errors.timeout,
   });
 });
 
 function propose(key: string, onlyInTerm = 0): void {
-  const done = onComplete((error, applied) => answers.push(error ?? applied));
-  proposals.propose({ put: { key: utf8(key), value: utf8('v') } }, undefined, done, onlyInTerm);
+  const done = completionFromCallback((error, applied) => answers.push(error ?? applied));
+  proposals.propose({ put: { key: utf8Bytes(key), value: utf8Bytes('v') } }, undefined, done, onlyInTerm);
   proposals.feed();
 }
 /** The entry comes back from another leader: equal bytes, not the same object. */
@@ -114,9 +114,9 @@ it('one for a single term is refused in any other', () => {
 const keysOf = (entries: readonly Uint8Array[]): string[] => entries.map((d) => String(InternalRaftRequest.decode(d).put?.key));
 const gather = (key: string, valueBytes = 1): void =>
   proposals.propose(
-    { put: { key: utf8(key), value: new Uint8Array(valueBytes) } },
+    { put: { key: utf8Bytes(key), value: new Uint8Array(valueBytes) } },
     undefined,
-    onComplete((error, applied) => answers.push(error ?? applied)),
+    completionFromCallback((error, applied) => answers.push(error ?? applied)),
   );
 
 describe('a stop', () => {
@@ -125,14 +125,14 @@ describe('a stop', () => {
     gather('b');
     proposals.wait(
       77,
-      onComplete((error) => answers.push(error)),
+      completionFromCallback((error) => answers.push(error)),
     );
     proposals.stop();
     expect(answers).toEqual([errors.stopped, errors.stopped, errors.stopped]);
     gather('c');
     proposals.wait(
       78,
-      onComplete((error) => answers.push(error)),
+      completionFromCallback((error) => answers.push(error)),
     );
     proposals.feed();
     expect([answers.length, proposals.pending, keysOf(log)]).toEqual([5, 0, ['a']]);
@@ -181,12 +181,12 @@ it('a request that travels as it came is the entry that decoding and encoding it
   // Small ones share memory: none may reach into the next.
   const sizes = Array.from({ length: 700 }, (_, i) => [0, 100, 127, 128, 4000, 5000, 20_000][i % 7] as number);
   for (const [i, size] of sizes.entries()) {
-    const put = { key: utf8(`k${i}`), value: new Uint8Array(size).fill(i) };
+    const put = { key: utf8Bytes(`k${i}`), value: new Uint8Array(size).fill(i) };
     proposals.proposeEncoded(
-      requestField.put,
+      raftRequestFieldNumber.put,
       PutRequest.encode(put),
       i % 3 === 0 ? user : undefined,
-      onComplete(() => undefined),
+      completionFromCallback(() => undefined),
     );
   }
   proposals.feed();
@@ -203,11 +203,11 @@ it('a request that travels as it came is the entry that decoding and encoding it
 });
 
 it('one whose entry is built elsewhere waits for its id, and may be abandoned', () => {
-  const ids = new RequestIds(1n, 0);
+  const ids = new RequestIdGenerator(1n, 0);
   for (const low of [5, 6])
     proposals.wait(
       low,
-      onComplete((error, applied) => answers.push(error ?? applied)),
+      completionFromCallback((error, applied) => answers.push(error ?? applied)),
     );
   expect([proposals.has(ids.id(5)), proposals.has(ids.id(7))]).toEqual([true, false]);
   proposals.abandon(5, errors.timeout);
@@ -229,7 +229,7 @@ it('each waits from when it came, also when nothing was proposed for a while', (
   gather('c');
   proposals.wait(
     99,
-    onComplete((error) => answers.push(error)),
+    completionFromCallback((error) => answers.push(error)),
   );
   const answered = [6999, 7000, 7999, 8000, 8499, 8500].map((ms) => {
     now = ms;
@@ -264,29 +264,29 @@ it('one that raft refuses by itself is not offered again', () => {
 });
 
 it('one that travels as it came is known by its field and message, unless a user stands in it', () => {
-  const message = { key: utf8('k') };
-  const encoded = PutRequest.encode({ key: utf8('k') });
+  const message = { key: utf8Bytes('k') };
+  const encoded = PutRequest.encode({ key: utf8Bytes('k') });
   const users = [undefined, { username: '', revision: 3 }, { username: 'u', revision: 3 }];
   for (const user of users) {
-    const done = onComplete((error) => answers.push(error));
-    proposals.proposeEncoded(requestField.put, encoded, user, done, message);
+    const done = completionFromCallback((error) => answers.push(error));
+    proposals.proposeEncoded(raftRequestFieldNumber.put, encoded, user, done, message);
   }
   proposals.feed();
   expect(log.map((data) => InternalRaftRequest.decode(data).header?.authRevision)).toEqual([0, 0, 3]);
   const known = log.map((data) => proposals.claimLed(data));
   expect(known.map((one) => [one?.field, one?.message])).toEqual([
-    [requestField.put, message],
-    [requestField.put, message],
+    [raftRequestFieldNumber.put, message],
+    [raftRequestFieldNumber.put, message],
     [0, message],
   ]);
 });
 
 it('one that has timed out is still known as the own entry, without its request', () => {
   proposals.proposeEncoded(
-    requestField.put,
-    PutRequest.encode({ key: utf8('k') }),
+    raftRequestFieldNumber.put,
+    PutRequest.encode({ key: utf8Bytes('k') }),
     undefined,
-    onComplete((error) => answers.push(error)),
+    completionFromCallback((error) => answers.push(error)),
     'message',
   );
   proposals.feed();
@@ -298,9 +298,9 @@ it('one that has timed out is still known as the own entry, without its request'
 });
 
 it('spans of sampled writes are told when an entry goes to raft, and when it will not be answered', () => {
-  const span = {} as Span;
+  const span = {} as TraceSpan;
   for (const onlyInTerm of [0, 1]) {
-    proposals.propose({ put: { key: utf8('k') } }, undefined, { complete: (error) => answers.push(error), span }, onlyInTerm);
+    proposals.propose({ put: { key: utf8Bytes('k') } }, undefined, { complete: (error) => answers.push(error), span }, onlyInTerm);
   }
   proposals.wait(99, { complete: (error) => answers.push(error), span });
   proposals.feed();

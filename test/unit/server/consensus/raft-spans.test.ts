@@ -1,12 +1,12 @@
 // What a sampled write shows of raft, log and apply, and that nothing of it is kept when it is over.
 import { beforeEach, expect, it } from 'vitest';
-import type { Span } from '../../../../src/base/trace.ts';
+import type { TraceSpan } from '../../../../src/base/trace.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
-import { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
 
 let told: string[];
-let spans: RaftSpans;
-const work: Span = {
+let spans: RaftTraceSpans;
+const work: TraceSpan = {
   child: (name, attributes, startMs) => {
     told.push(`${name} ${JSON.stringify(attributes ?? {})}${startMs === undefined ? '' : ` from ${startMs}`}`);
     return { ...work, end: (endMs) => void told.push(`${name} ends${endMs === undefined ? '' : ` at ${endMs}`}`) };
@@ -19,7 +19,7 @@ const take = (): string[] => told.splice(0);
 
 beforeEach(() => {
   told = [];
-  spans = new RaftSpans();
+  spans = new RaftTraceSpans();
 });
 
 it('a write is followed from its proposal to its answer', () => {

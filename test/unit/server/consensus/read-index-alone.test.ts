@@ -4,7 +4,7 @@ import type { Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { type RaftMachine, StateType } from '../../../../src/raft/machine.ts';
 import { ReadIndex } from '../../../../src/server/consensus/read-index.ts';
-import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
 let applied: number;
 let soleVoter: boolean;
@@ -19,7 +19,7 @@ beforeEach(() => {
   raft = { state: StateType.Leader, commit: 5, term: 2, committedTerm: 2 };
   reads = new ReadIndex({
     raft: Object.assign(raft, { termAt: () => raft.committedTerm, readIndex: () => rounds++ }) as unknown as RaftMachine,
-    ids: new RequestIds(1n, 0),
+    ids: new RequestIdGenerator(1n, 0),
     timeoutMs: 7000,
     clock: { mono: () => 0, wall: () => 0 },
     logger: silentLog,

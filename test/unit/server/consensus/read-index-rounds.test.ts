@@ -4,7 +4,7 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { type RaftMachine, StateType } from '../../../../src/raft/machine.ts';
 import { ReadIndex } from '../../../../src/server/consensus/read-index.ts';
-import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
 let now: number;
 let wakes: number;
@@ -18,7 +18,7 @@ beforeEach(() => {
   [now, wakes, asked, answers] = [1000, 0, [], []];
   reads = new ReadIndex({
     raft: { state: StateType.Follower, readIndex: (context: Uint8Array) => void asked.push(context) } as unknown as RaftMachine,
-    ids: new RequestIds(1n, 0),
+    ids: new RequestIdGenerator(1n, 0),
     timeoutMs: 7000,
     clock: { mono: () => now, wall: () => now },
     logger: silentLog,

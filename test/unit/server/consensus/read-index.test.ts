@@ -4,7 +4,7 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { type RaftMachine, StateType } from '../../../../src/raft/machine.ts';
 import { ReadIndex } from '../../../../src/server/consensus/read-index.ts';
-import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
 let now = 0;
 let applied = 5;
@@ -23,7 +23,7 @@ beforeEach(() => {
   [now, applied, lines, asked, answers] = [0, 5, [], [], []];
   reads = new ReadIndex({
     raft: { state: StateType.Follower, readIndex: (context: Uint8Array) => void asked.push(context) } as unknown as RaftMachine,
-    ids: new RequestIds(1n, 0),
+    ids: new RequestIdGenerator(1n, 0),
     timeoutMs: 7000,
     clock: { mono: () => now, wall: () => Date.UTC(2026, 0, 1) + now },
     logger,

@@ -3,14 +3,14 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import type { Span } from '../../../../src/base/trace.ts';
+import type { TraceSpan } from '../../../../src/base/trace.ts';
 import { type RaftMachine, type Ready, StateType, type StepResult } from '../../../../src/raft/machine.ts';
 import { type Entry, type HardState, type Message, MessageType, type Snapshot } from '../../../../src/raft/types.ts';
-import { nullTransport } from '../../../../src/server/consensus/peer-transport.ts';
-import { RaftSpans } from '../../../../src/server/consensus/raft-spans.ts';
-import { ReadyLoop, type ReadyEvents } from '../../../../src/server/consensus/ready-loop.ts';
+import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
+import { ReadyLoop, type ReadyLoopHooks } from '../../../../src/server/consensus/ready-loop.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
-import type { DurableLog } from '../../../../src/server/consensus/durable.ts';
+import type { DurableRaftLog } from '../../../../src/server/consensus/durable.ts';
 
 const entry = (Index: number, Term = 1): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(1) });
 const message = (type: number): Message => ({ type, to: 2n, from: 1n }) as Message;
@@ -45,7 +45,7 @@ let isLone: boolean;
 let firstIndex: number;
 /** The disk answers before it returns. */
 let instant: boolean;
-let spans: RaftSpans;
+let spans: RaftTraceSpans;
 
 const ready = (r: Partial<Ready> & { token: number }): Ready => ({
   softState: undefined,
@@ -83,7 +83,7 @@ function build(
     snapshotCount?: number;
     catchup?: number;
     applied?: number;
-    history?: DurableLog['history'];
+    history?: DurableRaftLog['history'];
     keepsLog?: (entry: Entry) => boolean;
   } = {},
 ): void {
@@ -101,7 +101,7 @@ function build(
   state = StateType.Leader;
   stepResult = 'ok';
   counts = { stepped: 0, ticks: 0, feeds: 0, cancelled: 0 };
-  [told, lead, isLone, firstIndex, instant, spans] = [[], 1n, false, 1, false, new RaftSpans()];
+  [told, lead, isLone, firstIndex, instant, spans] = [[], 1n, false, 1, false, new RaftTraceSpans()];
   const ask = (what: string, done: () => void): void => {
     if (instant) return done();
     disk.push({ what, done: () => (steps.push(`${what} durable`), done()) });
@@ -174,11 +174,11 @@ function build(
     },
     defer: (fn) => void deferred.push(fn),
   };
-  const events: ReadyEvents = {
+  const events: ReadyLoopHooks = {
     feed: () => void counts.feeds++,
     softState: () => void steps.push('softState'),
     readStates: () => void steps.push('readStates'),
-    sliceBegins: (ms) => void told.push(`slice at ${ms}`),
+    beginApplySlice: (ms) => void told.push(`slice at ${ms}`),
     applyNormal(e) {
       steps.push(`apply ${e.Index}`);
       now += applyMs;
@@ -211,7 +211,7 @@ function build(
     snapshots: { save: (s, done) => ask(`file ${s.metadata!.index}`, done), recorded: (index) => void steps.push(`recorded ${index}`) },
     backend: () => backend,
     transport: {
-      ...nullTransport,
+      ...nullPeerTransport,
       sendSnapshot: (m) => void steps.push(`send snapshot ${m.snapshot?.metadata?.index} to ${m.to}`),
       send: (ms) => void steps.push(`send ${ms.map((m) => m.type).join(',')}`),
     },
@@ -1051,7 +1051,7 @@ describe('failpoints', () => {
 
 it('spans of sampled writes are told of log and commit', () => {
   const events: string[] = [];
-  const span = (name: string): Span => ({
+  const span = (name: string): TraceSpan => ({
     child: (part) => span(part),
     event: () => undefined,
     end: () => void events.push(name),

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { RequestIds } from '../../../../src/server/consensus/request-id.ts';
+import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
 it('an id is two bytes of the member, five of the moment it started and one that counts', () => {
-  const ids = new RequestIds(0x1234_5678_9abc_def0n, 0xab_0123_4567_89 + 0.9, 0);
+  const ids = new RequestIdGenerator(0x1234_5678_9abc_def0n, 0xab_0123_4567_89 + 0.9, 0);
   const low = ids.nextLow();
   expect(ids.id(low).toString(16)).toBe('def0012345678901');
   for (let i = 0; i < 127; i++) ids.nextLow();
@@ -10,13 +10,13 @@ it('an id is two bytes of the member, five of the moment it started and one that
 });
 
 it('counts on behind the last one of its 48 bits', () => {
-  const ids = new RequestIds(1n, 2 ** 40 - 1, 0);
+  const ids = new RequestIdGenerator(1n, 2 ** 40 - 1, 0);
   for (let i = 0; i < 127; i++) ids.nextLow();
   expect([ids.nextLow(), ids.nextLow()]).toEqual([0, 1]);
 });
 
 it('a member knows its own ids', () => {
-  const ids = new RequestIds(0x8001n, 1_700_000_000_000);
+  const ids = new RequestIdGenerator(0x8001n, 1_700_000_000_000);
   const low = ids.nextLow();
   expect(ids.lowOf(ids.id(low))).toBe(low);
   for (const bit of [48n, 49n, 62n, 63n]) expect(ids.lowOf(ids.id(low) ^ (1n << bit))).toBe(-1);
@@ -24,7 +24,7 @@ it('a member knows its own ids', () => {
 
 it('an id tells when its member gave it, and none is given twice when the clock goes back', () => {
   const start = 1_790_000_000_000;
-  const ids = new RequestIds(7n, start, 0);
+  const ids = new RequestIdGenerator(7n, start, 0);
   const given = new Set<number>();
   for (const [wall, told] of [
     [start, start],
@@ -32,7 +32,7 @@ it('an id tells when its member gave it, and none is given twice when the clock 
     [start + 4000, undefined],
     [start + 3_600_000, start + 3_600_000],
   ] as const) {
-    ids.passTime(wall);
+    ids.advanceTime(wall);
     for (let i = 0; i < 100; i++) {
       const low = ids.nextLow();
       expect(ids.timeOf(ids.id(low), wall)).toBe(told);
@@ -40,30 +40,30 @@ it('an id tells when its member gave it, and none is given twice when the clock 
     }
   }
   expect(given.size).toBe(400);
-  expect(new RequestIds(8n, start).timeOf(ids.id(ids.nextLow()), start)).toBeUndefined();
+  expect(new RequestIdGenerator(8n, start).timeOf(ids.id(ids.nextLow()), start)).toBeUndefined();
   // Later lives begin behind them, although the clock was set back, and although nothing has been saved since.
   const last = Math.max(...given);
   const saved = ids.newestMs(start);
   const firsts = [start, start + 1, start + 3_599_000, start + 3_600_001, start + 3_601_000].map((wall) =>
-    new RequestIds(7n, wall, saved).nextLow(),
+    new RequestIdGenerator(7n, wall, saved).nextLow(),
   );
   expect(Math.min(...firsts)).toBeGreaterThan(last);
   expect(new Set(firsts).size).toBe(firsts.length);
   // Without knowing the newest one, ids are of another half than all of these, and do not tell the time. The life after it tells it again.
-  const blind = new RequestIds(7n, start);
-  blind.passTime(start + 5000);
+  const blind = new RequestIdGenerator(7n, start);
+  blind.advanceTime(start + 5000);
   expect([blind.nextLow(), blind.timeOf(blind.id(1), start)]).toEqual([((start + 2 ** 39) % 2 ** 40) * 256 + 128, undefined]);
-  const after = new RequestIds(7n, start, blind.newestMs(start));
-  after.passTime(start + 700_000);
+  const after = new RequestIdGenerator(7n, start, blind.newestMs(start));
+  after.advanceTime(start + 700_000);
   expect(after.timeOf(after.id(after.nextLow()), start)).toBe(start + 700_000);
 });
 
 it('ids that are ahead of the clock after a start tell no time, and all others do', () => {
   const start = 1_790_000_000_000;
-  const ids = new RequestIds(7n, start, start - 1000);
+  const ids = new RequestIdGenerator(7n, start, start - 1000);
   let last = 0;
   for (let wall = start; wall < start + 12_000; wall += 500) {
-    ids.passTime(wall);
+    ids.advanceTime(wall);
     for (let i = 0; i < 300; i++) {
       const low = ids.nextLow();
       expect(low).toBeGreaterThan(last);
@@ -84,8 +84,8 @@ it.each([
   let last = 0;
   for (const sinceMs of [5000, 15_000, 21_000, 15_000]) {
     const wall = start - backMs + sinceMs;
-    const ids = new RequestIds(7n, wall, saved);
-    ids.passTime(wall);
+    const ids = new RequestIdGenerator(7n, wall, saved);
+    ids.advanceTime(wall);
     expect(ids.nextLow()).toBeGreaterThan(last);
     // The counter carries more than 20 seconds over into the time.
     for (let i = 0; i < 3_000_000; i++) last = ids.nextLow();
@@ -98,7 +98,7 @@ it('ids are no further ahead after many quick restarts than after one', () => {
   let saved = wall;
   for (let i = 0; i < 20; i++) {
     wall += 500;
-    const ids = new RequestIds(7n, wall, saved);
+    const ids = new RequestIdGenerator(7n, wall, saved);
     expect(Math.floor(ids.nextLow() / 256)).toBe((wall + 10_000) % 2 ** 40);
     saved = ids.newestMs(wall);
   }

@@ -2,8 +2,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Election, KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
-import { callOptions, Gateway } from '../../../../src/server/http/gateway.ts';
-import { HandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
+import { callOptionsFromHeaders, JsonGateway } from '../../../../src/server/http/gateway.ts';
+import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { nextTurn } from '../../../support/wait.mjs';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
@@ -15,14 +15,14 @@ let leases: LeaseCall[];
 /** What those asked who wait for a leader. */
 let observed: string[];
 let observer: StreamCall | undefined;
-let gateway: Gateway;
+let gateway: JsonGateway;
 const requestBytesMax = 100;
 const json = { 'Content-Type': 'application/json' };
 const answered = { ...json, 'Grpc-Metadata-Content-Type': 'application/grpc' };
 
 beforeEach(() => {
   [ranges, leases, observed] = [[], [], []];
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   table.addUnary(KV.range, (call) => {
     ranges.push(call as RangeCall);
     if (String(call.request.key) === 'later') return;
@@ -40,7 +40,7 @@ beforeEach(() => {
     observer = call as unknown as StreamCall;
     call.onMessage = ({ name }) => observed.push(String(name));
   });
-  gateway = new Gateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax });
+  gateway = new JsonGateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax });
 });
 
 function begin(path: string, asked?: AskedFor): { request: FakeRequest; response: FakeResponse } {
@@ -80,7 +80,7 @@ it.each([
   ['/v3', false],
   ['/version', false],
 ])('whether %s is its own to answer: %s', (path, own) => {
-  expect(Gateway.owns(path)).toBe(own);
+  expect(JsonGateway.owns(path)).toBe(own);
 });
 
 it.each([
@@ -105,11 +105,11 @@ it.each([
   ['5000u', 5],
   ['6000000n', 6],
 ])('a Grpc-Timeout of %s is %i ms', (text, ms) => {
-  expect(callOptions(new Map([['grpc-timeout', text]]))).toEqual({ metadata: {}, timeoutMs: expect.closeTo(ms, 6) as number });
+  expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({ metadata: {}, timeoutMs: expect.closeTo(ms, 6) as number });
 });
 
 it.each(['', 'S', '1', '1s', '-1S', '12345678901234567890S'])('a Grpc-Timeout of %j is refused', (text) => {
-  expect(callOptions(new Map([['grpc-timeout', text]]))).toEqual({ code: Code.InvalidArgument, message: `invalid grpc-timeout: ${text}` });
+  expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({ code: Code.InvalidArgument, message: `invalid grpc-timeout: ${text}` });
 });
 
 it('a call knows who asks and with which token, and a certificate is no user', async () => {
@@ -321,7 +321,7 @@ describe('a call that streams', () => {
 });
 
 it('a bug of a handler tells nothing of itself', async () => {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   const bugs: unknown[] = [];
   table.addUnary(KV.range, () => {
     throw new TypeError('secret');
@@ -329,7 +329,7 @@ it('a bug of a handler tells nothing of itself', async () => {
   table.addUnary(KV.put, () => {
     throw new RpcError(errors.noSpace);
   });
-  gateway = new Gateway({
+  gateway = new JsonGateway({
     table,
     clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
     requestBytesMax,

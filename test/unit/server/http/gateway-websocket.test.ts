@@ -3,9 +3,9 @@ import { Duplex } from 'node:stream';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { Gateway } from '../../../../src/server/http/gateway.ts';
-import { upgradeGateway } from '../../../../src/server/http/gateway-websocket.ts';
-import { HandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
+import { JsonGateway } from '../../../../src/server/http/gateway.ts';
+import { upgradeGatewayWebSocket } from '../../../../src/server/http/gateway-websocket.ts';
+import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { FakeRequest } from './support.ts';
 
@@ -15,9 +15,9 @@ const requestBytesMax = 100;
 const messageBytesMax = 2 * requestBytesMax;
 let ranges: UnaryCall[];
 let leases: LeaseCall[];
-let gateway: Gateway;
-const gatewayOf = (bytesMax: number): Gateway => {
-  const table = new HandlerTable();
+let gateway: JsonGateway;
+const gatewayOf = (bytesMax: number): JsonGateway => {
+  const table = new GrpcHandlerTable();
   table.addUnary(KV.range, (call) => {
     ranges.push(call as UnaryCall);
     // The key says how long the answer is to be.
@@ -30,7 +30,7 @@ const gatewayOf = (bytesMax: number): Gateway => {
     call.onMessage = ({ ID }) => call.send({ header: undefined, ID, TTL: 0 });
     call.onHalfClose = () => call.end();
   });
-  return new Gateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax: bytesMax });
+  return new JsonGateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax: bytesMax });
 };
 beforeEach(() => {
   [ranges, leases] = [[], []];
@@ -72,7 +72,7 @@ const settled = async (): Promise<void> => {
 };
 async function begin(path: string, headers: Readonly<Record<string, string>> = upgrade, head: Uint8Array = Buffer.alloc(0)): Promise<Wire> {
   const wire = new Wire();
-  upgradeGateway(gateway, new FakeRequest(path, { headers }), wire, head);
+  upgradeGatewayWebSocket(gateway, new FakeRequest(path, { headers }), wire, head);
   await settled();
   return wire;
 }

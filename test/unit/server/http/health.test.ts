@@ -3,8 +3,8 @@ import { beforeEach, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { HealthPages } from '../../../../src/server/http/health.ts';
-import { CompactedError, DamagedRowError } from '../../../../src/server/mvcc/types.ts';
-import { keysFrom } from '../../../../src/store/key-ranges.ts';
+import { CompactedError, CorruptRowError } from '../../../../src/server/mvcc/types.ts';
+import { openEndedKeyRange } from '../../../../src/store/key-ranges.ts';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
 
 type Parts = ConstructorParameters<typeof HealthPages>;
@@ -112,13 +112,13 @@ it('a read that fails fails the checks that read, with its reason', () => {
 });
 
 it('a member alone whose first key is damaged serves the others, and is well', () => {
-  rangeError = new DamagedRowError('damaged');
+  rangeError = new CorruptRowError('damaged');
   for (const path of ['/livez', '/readyz', '/health']) expect(status(path)).toBe(200);
 });
 
 it('a check reads the first key that there is', () => {
   get('/health');
-  expect(ranged).toEqual([{ ...keysFrom(Uint8Array.of(0)), rev: 0, limit: 1, countOnly: false }]);
+  expect(ranged).toEqual([{ ...openEndedKeyRange(Uint8Array.of(0)), rev: 0, limit: 1, countOnly: false }]);
 });
 
 it('a learner is not ready', () => {

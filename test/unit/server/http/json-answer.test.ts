@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { RangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { AnswersHeld, JsonAnswer } from '../../../../src/server/http/json-answer.ts';
-import { jsonPieces, messageToJson } from '../../../../src/server/http/proto-json.ts';
+import { ResponseMemoryBudget, ChunkedJsonResponse } from '../../../../src/server/http/json-answer.ts';
+import { messageToJsonChunks, messageToJson } from '../../../../src/server/http/proto-json.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const list = (rows: number): RangeResponse =>
@@ -31,10 +31,10 @@ class Client {
   }
 }
 
-function answer(client: Client, clock: FakeClock, reply: object): { readonly sending: JsonAnswer; readonly isOver: () => boolean } {
+function answer(client: Client, clock: FakeClock, reply: object): { readonly sending: ChunkedJsonResponse; readonly isOver: () => boolean } {
   let over = 0;
   const response = Object.assign(client, { end: (text: string) => client.close(text) }) as unknown as HttpResponse;
-  const sending = new JsonAnswer(clock, response, {}, jsonPieces('etcdserverpb.RangeResponse', reply), () => over++);
+  const sending = new ChunkedJsonResponse(clock, response, {}, messageToJsonChunks('etcdserverpb.RangeResponse', reply), () => over++);
   return { sending, isOver: () => over === 1 };
 }
 
@@ -46,7 +46,7 @@ it.each([0, 1, 3])('pieces of %d rows joined are the whole text, in a txn too', 
     ['etcdserverpb.RangeResponse', {}],
     ['etcdserverpb.TxnResponse', txn],
   ] as const)
-    expect([...jsonPieces(type, message)].join('')).toBe(messageToJson(type, message));
+    expect([...messageToJsonChunks(type, message)].join('')).toBe(messageToJson(type, message));
 });
 
 it('a short answer is one text, which has its length', () => {
@@ -78,7 +78,7 @@ it('a long one waits for its client, who may leave', () => {
 });
 
 it('lists wait while others hold too much', () => {
-  const held = new AnswersHeld(1000);
+  const held = new ResponseMemoryBudget(1000);
   held.bytes = 1000;
   expect(held.isFull).toBe(false);
   held.bytes++;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { JsonEnd, jsonDepthMax, JsonError, type JsonNode, JsonReader, placeOf } from '../../../../src/server/http/json-reader.ts';
+import { IncompleteJsonError, jsonDepthMax, JsonError, type JsonNode, JsonReader, formatJsonPosition } from '../../../../src/server/http/json-reader.ts';
 
 /** What JSON.parse makes of the same text. */
 function valueOf(node: JsonNode): unknown {
@@ -57,7 +57,7 @@ function randomJson(r: SeededRandom, depth = 0): string {
 describe('the JSON reader', () => {
   it('tells a text that is cut off from one that is wrong', () => {
     const whole = '{"a":[1,-2.5e3,true,false,null,"\\u00e9\\n\\"x"],"b":{}} ';
-    for (let n = 1; n < whole.length - 1; n++) expect(() => new JsonReader(whole.slice(0, n)).next(), whole.slice(0, n)).toThrow(JsonEnd);
+    for (let n = 1; n < whole.length - 1; n++) expect(() => new JsonReader(whole.slice(0, n)).next(), whole.slice(0, n)).toThrow(IncompleteJsonError);
     expect(new JsonReader(whole).next().kind).toBe('object');
     for (const bad of ['{a:1}', '{"a" 1}', '[1 2]', '[1,]', '{"a":1,}', '"\x01"', '"\\x"', '01x', 'nul1', '+1', '{"a":.5}'])
       expect(() => {
@@ -152,13 +152,13 @@ describe('the JSON reader', () => {
 
   it('takes a number at the end of the text for whole, unless it is in another value', () => {
     expect(new JsonReader('12').next()).toEqual({ kind: 'number', at: 0, raw: '12' });
-    expect(() => new JsonReader('[12').next()).toThrow(JsonEnd);
+    expect(() => new JsonReader('[12').next()).toThrow(IncompleteJsonError);
   });
 
   it('counts lines and code points from 1', () => {
-    expect(placeOf('\na', 1)).toBe('(line 2:1)');
+    expect(formatJsonPosition('\na', 1)).toBe('(line 2:1)');
     const text = 'a\n😀b\n\nc';
-    expect(['a', '\n', 'b', 'c'].map((c) => placeOf(text, text.indexOf(c)))).toEqual([
+    expect(['a', '\n', 'b', 'c'].map((c) => formatJsonPosition(text, text.indexOf(c)))).toEqual([
       '(line 1:1)',
       '(line 1:2)',
       '(line 2:2)',
@@ -188,7 +188,7 @@ describe('the JSON reader', () => {
   it.each(['-', '1.', '1e', '1e+', '1E-', '-1.', '"\\', '"\\u', '"\\u00e', '"a', 't', 'fals', 'nul', '{"a"', '{"a":', '[1,', '{"a":1,'])(
     '%j may go on',
     (text) => {
-      expect(() => new JsonReader(text).next()).toThrow(JsonEnd);
+      expect(() => new JsonReader(text).next()).toThrow(IncompleteJsonError);
     },
   );
 
@@ -213,7 +213,7 @@ describe('the JSON reader', () => {
       error = e;
     }
     expect(error).toEqual(new JsonError(message));
-    expect(error).not.toBeInstanceOf(JsonEnd);
+    expect(error).not.toBeInstanceOf(IncompleteJsonError);
   });
 
   it('takes each escape for its character, and any character from the blank on as it is', () => {

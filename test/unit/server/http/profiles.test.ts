@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { profiles } from '../../../../src/server/http/profiles.ts';
+import { createPprofHandler } from '../../../../src/server/http/profiles.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
 
@@ -12,7 +12,7 @@ const log = {
     return true;
   },
 };
-const serve = profiles({ argv: ['etcd', '--name=a'], log });
+const serve = createPprofHandler({ argv: ['etcd', '--name=a'], log });
 
 function begin(path: string, asked?: AskedFor): { request: FakeRequest; response: FakeResponse } {
   const [request, response] = [new FakeRequest(path, asked), new FakeResponse()];

@@ -2,7 +2,7 @@ import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { clientRoutes, mayUpgrade, metricsRoutes, type RoutesOptions } from '../../../../src/server/http/routes.ts';
+import { createClientHttpHandler, mayUpgradeToWebSocket, createMetricsHttpHandler, type HttpRoutesOptions } from '../../../../src/server/http/routes.ts';
 import type { HttpHandler } from '../../../../src/wire/http.ts';
 import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
 
@@ -43,7 +43,7 @@ const options = {
   cors: ['*'],
   hostWhitelist: ['*'],
   argv: ['etcd', '--name=a'],
-} as unknown as RoutesOptions;
+} as unknown as HttpRoutesOptions;
 
 async function answer(routes: HttpHandler, path: string, asked?: AskedFor): Promise<FakeResponse> {
   const response = new FakeResponse();
@@ -51,8 +51,8 @@ async function answer(routes: HttpHandler, path: string, asked?: AskedFor): Prom
   await response.over;
   return response;
 }
-const ask = (path: string, asked?: AskedFor, more: Partial<RoutesOptions> = {}): Promise<FakeResponse> =>
-  answer(clientRoutes({ ...options, ...more }), path, asked);
+const ask = (path: string, asked?: AskedFor, more: Partial<HttpRoutesOptions> = {}): Promise<FakeResponse> =>
+  answer(createClientHttpHandler({ ...options, ...more }), path, asked);
 
 describe('metrics', () => {
   // Compressed for those who ask for it, as with etcd: Prometheus always does.
@@ -69,14 +69,14 @@ describe('metrics', () => {
     const sent: (string | Uint8Array)[] = [];
     const response = new FakeResponse();
     response.write = (chunk) => sent.push(chunk) > 0;
-    metricsRoutes(options)(new FakeRequest('/metrics', { headers }), response);
+    createMetricsHttpHandler(options)(new FakeRequest('/metrics', { headers }), response);
     await response.over;
     expect([response.status, response.headers['content-encoding']]).toEqual([200, encoding === 'gzip' ? 'gzip' : undefined]);
     expect(String(encoding === 'gzip' ? gunzipSync(sent[0] as Uint8Array) : sent[0])).toBe(metrics);
   });
 
   it('have a port of their own that serves them and probes, nothing else', async () => {
-    const routes = metricsRoutes(options);
+    const routes = createMetricsHttpHandler(options);
     expect((await answer(routes, '/health?exclude=NOSPACE')).text).toBe('well exclude=NOSPACE');
     expect((await answer(routes, '/version')).status).toBe(404);
     expect((await answer(routes, '//metrics')).headers['location']).toBe('/metrics');
@@ -102,8 +102,8 @@ describe('a request by a name', () => {
     // A certificate says who is asked.
     expect((await ask('/version', { host, secure: true }, { hostWhitelist })).status).toBe(200);
     const log = options.log;
-    expect(mayUpgrade(new FakeRequest('/v3/watch', { host }), { cors: ['*'], hostWhitelist, log })).toBe(good);
-    expect(mayUpgrade(new FakeRequest('/v3/watch', { host, secure: true }), { cors: ['*'], hostWhitelist, log })).toBe(true);
+    expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host }), { cors: ['*'], hostWhitelist, log })).toBe(good);
+    expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host, secure: true }), { cors: ['*'], hostWhitelist, log })).toBe(true);
   });
 });
 
@@ -127,7 +127,7 @@ describe('a page in a browser', () => {
     const answered = await ask('/version', { headers, secure }, { cors });
     expect(answered.status).toBe(good ? 200 : 403);
     if (!good) expect(answered.headers).toEqual({ 'content-type': plain });
-    expect(mayUpgrade(new FakeRequest('/v3/watch', { headers, secure }), { ...options, cors })).toBe(good);
+    expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { headers, secure }), { ...options, cors })).toBe(good);
   });
 
   it('is told what it may do, before it asks and with the answer', async () => {
@@ -154,7 +154,7 @@ describe('a page in a browser', () => {
   it('is told so by answers that others write, too', async () => {
     const raw = new FakeResponse();
     const allowed = expect.objectContaining({ 'access-control-allow-origin': '*' }) as unknown;
-    clientRoutes({
+    createClientHttpHandler({
       ...options,
       gateway: (_request, response) => {
         expect([response.headSent, response.ended, response.bufferedBytes]).toEqual([false, false, 7]);
@@ -236,13 +236,13 @@ describe('a path', () => {
 
 it('/version names the versions that are known', async () => {
   storageVersion = Buffer.from('3.6.0');
-  const member = { ...options.member, cluster: { version: '3.7.0' } } as RoutesOptions['member'];
+  const member = { ...options.member, cluster: { version: '3.7.0' } } as HttpRoutesOptions['member'];
   expect(JSON.parse((await ask('/version', {}, { member })).text)).toEqual({ etcdserver: '3.7.1', etcdcluster: '3.7.0', storage: '3.6.0' });
   storageVersion = undefined;
 });
 
 it('/revision answers for a time, and says how to ask', async () => {
-  const member = { clock: { mono: () => 0 }, linearizableRead: (done: () => void) => done() } as unknown as RoutesOptions['member'];
+  const member = { clock: { mono: () => 0 }, linearizableRead: (done: () => void) => done() } as unknown as HttpRoutesOptions['member'];
   const revisionAt = (query: URLSearchParams): string | undefined => (query.has('ago') ? `{"revision":${query.get('ago')}}` : undefined);
   expect(await ask('/revision?ago=5', {}, { member, revisionAt })).toMatchObject({
     status: 200,
@@ -268,7 +268,7 @@ it('/revision waits until the member has caught up, and names none if it cannot'
       revision++;
       done(errorsToCome.shift());
     },
-  } as unknown as RoutesOptions['member'];
+  } as unknown as HttpRoutesOptions['member'];
   const revisionAt = (query: URLSearchParams): string => JSON.stringify({ revision, ago: query.get('ago') });
   expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toEqual({ revision: 7, ago: '8' });
   expect(JSON.parse((await ask('/revision?ago=5', {}, { member, revisionAt })).text)).toMatchObject({

@@ -1,5 +1,5 @@
 // A request and a response that exist in memory only.
-import type { PeerInfo } from '../../../../src/wire/call.ts';
+import type { CallPeerInfo } from '../../../../src/wire/call.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
 export interface AskedFor {
@@ -16,7 +16,7 @@ export class FakeRequest implements HttpRequest {
   readonly host: string;
   readonly protocol = '1.1';
   readonly secure: boolean;
-  readonly peer: PeerInfo = { address: '10.0.0.1:5', commonName: 'somebody', viaGateway: false };
+  readonly peer: CallPeerInfo = { address: '10.0.0.1:5', commonName: 'somebody', viaGateway: false };
   onData: ((chunk: Uint8Array) => void) | undefined = undefined;
   onEnd: (() => void) | undefined = undefined;
   onAbort: (() => void) | undefined = undefined;

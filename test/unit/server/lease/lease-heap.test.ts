@@ -1,16 +1,16 @@
 // The heap of leases: the one to look at next stands first, whatever comes, moves and goes.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { type HeapItem, LeaseHeap } from '../../../../src/server/lease/lease-heap.ts';
+import { type LeaseHeapItem, LeaseHeap } from '../../../../src/server/lease/lease-heap.ts';
 
 it('gives the earliest first through any changes', () => {
   const random = new SeededRandom(3);
-  const heap = new LeaseHeap<HeapItem>();
-  const items = Array.from({ length: 60 }, (): HeapItem => ({ wakeAt: 0, heapIndex: -1 }));
-  const inside = new Set<HeapItem>();
+  const heap = new LeaseHeap<LeaseHeapItem>();
+  const items = Array.from({ length: 60 }, (): LeaseHeapItem => ({ wakeAt: 0, heapIndex: -1 }));
+  const inside = new Set<LeaseHeapItem>();
   const wrong: number[] = [];
   for (let step = 0; step < 20_000; step++) {
-    const item = items[random.u32() % items.length] as HeapItem;
+    const item = items[random.u32() % items.length] as LeaseHeapItem;
     if (random.u32() % 3 === 0) {
       heap.remove(item);
       inside.delete(item);

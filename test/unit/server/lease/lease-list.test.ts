@@ -1,7 +1,7 @@
 // A list of very many leases is made in short steps, whatever their order.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { LeaseList, type ListedLease } from '../../../../src/server/lease/lease-list.ts';
+import { SortedLeaseLister, type ListedLease } from '../../../../src/server/lease/lease-list.ts';
 
 const count = 20_000;
 /** Steps of 2048 leases in one pass over all of them. */
@@ -11,7 +11,7 @@ function made(endOf: (n: number) => number): { readonly sorted: readonly ListedL
   const leases = new Map(Array.from({ length: count }, (_, i) => [i, { number: i + 1, endsAt: endOf(i), turn: count - i }]));
   let sorted: readonly ListedLease[] = [];
   let [steps, taken, longest] = [0, 0, 0];
-  const list = new LeaseList(leases, count, (lease) => (taken++, lease));
+  const list = new SortedLeaseLister(leases, count, (lease) => (taken++, lease));
   for (const work = list.steps((all) => (sorted = all)); work.next().done !== true; steps++)
     [longest, taken] = [Math.max(longest, taken), 0];
   return { sorted, steps, longest };

@@ -28,7 +28,7 @@ it('a member that does not lead answers that a lease lasts, and keeps nobody wai
   // Go's longest duration.
   expect([store.remaining(1n), store.isEnded(1n), store.renew(1n), store.isPrimary]).toEqual([9_223_372_036, false, undefined, false]);
   let settled = 0;
-  store.whenSettled(1n, () => settled++);
+  store.whenRevokedOrDemoted(1n, () => settled++);
   expect(settled).toBe(1);
   store.promote(0);
   expect([store.isPrimary, store.remaining(1n)]).toEqual([true, 10]);
@@ -47,7 +47,7 @@ it('the seconds left are whole ones, cut towards zero', () => {
 it('what nobody granted has no end, no renewal and no revoke', () => {
   store.promote(0);
   let settled = 0;
-  store.whenSettled(7n, () => settled++);
+  store.whenRevokedOrDemoted(7n, () => settled++);
   expect([store.revoke(7n), store.checkpoint(7n, 5), store.renew(7n), store.isEnded(7n), store.has(7n), store.lookup(7n), settled]).toEqual(
     [errors.leaseNotFound, undefined, undefined, false, false, undefined, 1],
   );
@@ -58,7 +58,7 @@ it('all who wait for one lease are told once, in their order', () => {
   store.promote(0);
   store.grant(1n, 10);
   const told: number[] = [];
-  for (let i = 0; i < 3; i++) store.whenSettled(1n, () => told.push(i));
+  for (let i = 0; i < 3; i++) store.whenRevokedOrDemoted(1n, () => told.push(i));
   store.revoke(1n);
   store.grant(1n, 10);
   store.revoke(1n);

@@ -217,14 +217,14 @@ describe('a renewal of a lease that has ended', () => {
     b.store.grant(2n, 10);
     b.pass(10);
     const told: string[] = [];
-    b.store.whenSettled(1n, () => told.push('one'));
-    b.store.whenSettled(2n, () => told.push('two'));
+    b.store.whenRevokedOrDemoted(1n, () => told.push('one'));
+    b.store.whenRevokedOrDemoted(2n, () => told.push('two'));
     expect(told).toEqual([]);
     b.store.revoke(1n);
     expect(told).toEqual(['one']);
     b.store.demote();
     expect(told).toEqual(['one', 'two']);
-    b.store.whenSettled(2n, () => told.push('at once'));
+    b.store.whenRevokedOrDemoted(2n, () => told.push('at once'));
     expect(told).toEqual(['one', 'two', 'at once']);
   });
 });

@@ -1,12 +1,12 @@
 // When leases end on a new leader: those that coincide are spread, 750 a second, as etcd does.
 import { describe, expect, it } from 'vitest';
-import { TakeOver } from '../../../../src/server/lease/take-over.ts';
+import { LeaseExpiryScheduler } from '../../../../src/server/lease/take-over.ts';
 
 /** Seconds after which leases of these TTLs end, each TTL so many times, in the order in which they are told. */
 function ends(ttls: readonly (readonly [ttl: number, count: number])[], { extendMs = 0, step = 10_000 } = {}): number[] {
   const leases = ttls.flatMap(([ttl, count]) => Array.from({ length: count }, () => ({ owedTtl: ttl })));
   const told: number[] = [];
-  const work = new TakeOver(new Map(leases.entries()), extendMs, (_, ms) => told.push(ms / 1000));
+  const work = new LeaseExpiryScheduler(new Map(leases.entries()), extendMs, (_, ms) => told.push(ms / 1000));
   let calls = 1;
   while (!work.advance(step)) calls++;
   // Each lease is looked at twice, to sort it and to give it its end.

@@ -1,7 +1,7 @@
 // When compactions come by themselves, and to which revision.
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import type { Completion } from '../../../../src/api/proposal.ts';
+import type { ProposalCallback } from '../../../../src/api/proposal.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import { startAutoCompaction } from '../../../../src/server/maintenance/auto-compaction.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -25,7 +25,7 @@ function run(
     isLeader: true,
     kv: { currentRev: 1 },
     config: { autoCompactionMode: mode, autoCompactionRetentionValue: retention },
-    propose(r: { compaction: { revision: number } }, _auth: undefined, completion: Completion) {
+    propose(r: { compaction: { revision: number } }, _auth: undefined, completion: ProposalCallback) {
       if (!fail.on) compacted.push(r.compaction.revision);
       completion.complete(fail.on ? { code: 14, message: 'no' } : undefined, undefined);
     },

@@ -1,25 +1,25 @@
 // Damaged rows that other members send: who is asked, how often, and what becomes of an answer.
 import { beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { AwaitedRows, type RepairedStore } from '../../../../src/server/maintenance/awaited-rows.ts';
-import { CorruptError, type Revision } from '../../../../src/store/backend.ts';
-import type { RepairResult } from '../../../../src/store/revlog/row-repair.ts';
+import { PeerRowRepairer, type RepairableStore } from '../../../../src/server/maintenance/awaited-rows.ts';
+import { StoreCorruptError, type Revision } from '../../../../src/store/backend.ts';
+import type { RowRepairResult } from '../../../../src/store/revlog/row-repair.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
 let lines: string[];
 let asked: { readonly revision: Revision; readonly each: (copy: Uint8Array | undefined) => void }[];
 /** How the store takes the next copies. */
-let results: RepairResult[];
-let store: RepairedStore;
+let results: RowRepairResult[];
+let store: RepairableStore;
 /** What the store finds in a place whose bytes do not name a row. */
-let lost: readonly CorruptError[] | undefined;
-let rows: AwaitedRows;
+let lost: readonly StoreCorruptError[] | undefined;
+let rows: PeerRowRepairer;
 
-const damage = (offset: number, main = offset): CorruptError =>
-  new CorruptError({ path: '1.seg', offset, what: 'x', revision: { main, sub: 0 } });
+const damage = (offset: number, main = offset): StoreCorruptError =>
+  new StoreCorruptError({ path: '1.seg', offset, what: 'x', revision: { main, sub: 0 } });
 const copy = new Uint8Array(1);
-const newStore = (): RepairedStore => ({
+const newStore = (): RepairableStore => ({
   repairRow: (_error, _copy, done) => done(results.shift() ?? 'repaired'),
   lostRows: () => lost,
 });
@@ -28,7 +28,7 @@ beforeEach(() => {
   clock = new FakeClock();
   [lines, asked, results, store] = [[], [], [], newStore()];
   const note = (message: string): void => void lines.push(message);
-  rows = new AwaitedRows({ clock, log: { ...silentLog, info: note, warn: note, error: note }, store: () => store });
+  rows = new PeerRowRepairer({ clock, log: { ...silentLog, info: note, warn: note, error: note }, store: () => store });
   rows.bind({ row: (revision, each) => void asked.push({ revision, each }) });
 });
 
@@ -59,7 +59,7 @@ it('waits as long as nobody answers, and gives up when nobody has the row; a min
 });
 
 it('has the store find out which rows a place has taken that names none', () => {
-  const place = new CorruptError({ path: '1.seg', offset: 5, what: 'x' });
+  const place = new StoreCorruptError({ path: '1.seg', offset: 5, what: 'x' });
   lost = undefined;
   expect(rows.fetch(place)).toBe(true);
   lost = [damage(6), damage(7)];

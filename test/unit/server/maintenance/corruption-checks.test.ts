@@ -3,13 +3,13 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
-import type { PeerHash } from '../../../../src/server/consensus/peer-transport.ts';
+import type { PeerKvHash } from '../../../../src/server/consensus/peer-transport.ts';
 import { CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const own: HashResult = { hash: 7, hashRevision: 100, compactRevision: 50, bare: false };
-const peer = (change: Partial<PeerHash> = {}): PeerHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
+const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
 
 let clock: FakeClock;
 let member: { isLeader: boolean };
@@ -17,7 +17,7 @@ let config: Record<string, unknown>;
 /** What this member's hash is, each time it is asked. */
 let hashes: (HashResult | undefined)[];
 let compactions: HashResult[];
-let peers: Map<bigint, PeerHash | undefined>;
+let peers: Map<bigint, PeerKvHash | undefined>;
 /** Revisions that others were asked for. */
 let asked: number[];
 let readFails: Status | undefined;

@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
-import type { PeerHash } from '../../../../src/server/consensus/peer-transport.ts';
+import type { PeerKvHash } from '../../../../src/server/consensus/peer-transport.ts';
 import { CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
 
 it('a revision is asked for until every member has answered alike', async () => {
   let asked: number[] = [];
   let away = true;
-  const own = (rev: number): PeerHash => ({ hash: rev, hashRevision: rev, compactRevision: rev - 10, revision: 100 });
+  const own = (rev: number): PeerKvHash => ({ hash: rev, hashRevision: rev, compactRevision: rev - 10, revision: 100 });
   const monitor = new CorruptionMonitor(
     {
       memberId: 1n,

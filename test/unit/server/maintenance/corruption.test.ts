@@ -1,19 +1,19 @@
 // Which member is blamed when hashes differ, and that nobody is when nothing can be told.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { bareRevision, peerHashOf, type PeerHash } from '../../../../src/server/consensus/peer-transport.ts';
+import { emptyKeyspaceCompactRev, toPeerKvHash, type PeerKvHash } from '../../../../src/server/consensus/peer-transport.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
-import { CorruptionFound, CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
+import { DataInconsistencyError, CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 
 const some: HashResult = { hash: 7, hashRevision: 100, compactRevision: 50, bare: false };
-const peer = (change: Partial<PeerHash> = {}): PeerHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
+const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 100, ...change });
 
 let own: HashResult;
 let alarms: bigint[];
 let compactions: HashResult[];
-const monitor = (peers: Readonly<Record<string, PeerHash | undefined>>): CorruptionMonitor =>
+const monitor = (peers: Readonly<Record<string, PeerKvHash | undefined>>): CorruptionMonitor =>
   new CorruptionMonitor(
     {
       memberId: 1n,
@@ -45,8 +45,8 @@ describe('before serving', () => {
     await monitor({ 2: peer({ hash: 8, compactRevision: 60 }) }).checkAtStart();
   });
   it('refuses when a peer at the same compaction differs', async () => {
-    await expect(monitor({ 2: undefined, 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(CorruptionFound);
-    await expect(monitor({ 2: peer(), 3: peer({ hash: 8 }), 4: undefined }).checkAtStart()).rejects.toThrow(CorruptionFound);
+    await expect(monitor({ 2: undefined, 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(DataInconsistencyError);
+    await expect(monitor({ 2: peer(), 3: peer({ hash: 8 }), 4: undefined }).checkAtStart()).rejects.toThrow(DataInconsistencyError);
   });
   it('passes beside a corrupt peer when a majority has the same data', async () => {
     await monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkAtStart();
@@ -64,7 +64,7 @@ describe('now and then', () => {
   });
   it('looks again each time, once the look before is over', async () => {
     const ticks: (() => void)[] = [];
-    const answers: ((peers: Map<bigint, PeerHash>) => void)[] = [];
+    const answers: ((peers: Map<bigint, PeerKvHash>) => void)[] = [];
     const m = new CorruptionMonitor(
       {
         memberId: 1n,
@@ -131,7 +131,7 @@ describe('where no key is visible', () => {
     own = { ...some, bare: true };
     compactions = [{ ...own, hash: 6 }];
     // What an etcd tells that has applied it, one that has not, and one that still removes rows of the compaction before; a member like this one.
-    const peers = { 2: peer({ hash: 6 }), 3: peer({ hash: 7 }), 4: peer({ hash: 8 }), 5: peer({ hash: 6, compactRevision: bareRevision }) };
+    const peers = { 2: peer({ hash: 6 }), 3: peer({ hash: 7 }), 4: peer({ hash: 8 }), 5: peer({ hash: 6, compactRevision: emptyKeyspaceCompactRev }) };
     await monitor(peers).checkAtStart();
     expect(await all(monitor(peers))).toEqual([]);
   });
@@ -141,19 +141,19 @@ describe('where no key is visible', () => {
     const peers = {
       2: peer({ compactRevision: -1, hash: 8 }),
       3: peer({ compactRevision: -1 }),
-      4: peer({ compactRevision: bareRevision }),
+      4: peer({ compactRevision: emptyKeyspaceCompactRev }),
     };
-    await expect(monitor(peers).checkAtStart()).rejects.toThrow(CorruptionFound);
+    await expect(monitor(peers).checkAtStart()).rejects.toThrow(DataInconsistencyError);
     expect(await all(monitor(peers))).toEqual([2n, 0n]);
   });
   it('a member that sees nothing beside members that see keys is blamed', async () => {
-    const peers = { 2: peer(), 3: peer({ hash: 6, compactRevision: bareRevision }) };
-    await expect(monitor({ ...peers, 2: undefined }).checkAtStart()).rejects.toThrow(CorruptionFound);
+    const peers = { 2: peer(), 3: peer({ hash: 6, compactRevision: emptyKeyspaceCompactRev }) };
+    await expect(monitor({ ...peers, 2: undefined }).checkAtStart()).rejects.toThrow(DataInconsistencyError);
     expect(await all(monitor(peers))).toEqual([3n, 3n]);
   });
   it('peers are told so, unless there was no compaction', () => {
-    expect(peerHashOf(some, 120)).toEqual({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 120 });
-    expect(peerHashOf({ ...some, bare: true }, 100).compactRevision).toBe(bareRevision);
-    expect(peerHashOf({ ...some, bare: true, compactRevision: -1 }, 100).compactRevision).toBe(-1);
+    expect(toPeerKvHash(some, 120)).toEqual({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 120 });
+    expect(toPeerKvHash({ ...some, bare: true }, 100).compactRevision).toBe(emptyKeyspaceCompactRev);
+    expect(toPeerKvHash({ ...some, bare: true, compactRevision: -1 }, 100).compactRevision).toBe(-1);
   });
 });

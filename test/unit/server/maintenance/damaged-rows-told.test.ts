@@ -1,12 +1,12 @@
 // Whom a damaged row stops, what is said of it, and how the alarm is raised: without a store, whose rows are damaged when the test wants.
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Completion } from '../../../../src/api/proposal.ts';
+import type { ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Text } from '../../../../src/base/bytes.ts';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
-import { nullTransport } from '../../../../src/server/consensus/peer-transport.ts';
-import { DamagedRows, type DamagedRowsOptions } from '../../../../src/server/maintenance/damaged-rows.ts';
-import type { CorruptError } from '../../../../src/store/backend.ts';
+import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { CorruptRowHandler, type CorruptRowHandlerOptions } from '../../../../src/server/maintenance/damaged-rows.ts';
+import type { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
@@ -14,23 +14,23 @@ let hasPeers: boolean;
 /** What the bucket `meta` holds. */
 let meta: Map<string, Uint8Array>;
 let lines: { readonly message: string; readonly fields: LogFields }[];
-let proposed: { readonly request: unknown; readonly completion: Completion }[];
+let proposed: { readonly request: unknown; readonly completion: ProposalCallback }[];
 /** What a walk over all rows meets: a sound row, a damaged one, or the end of its patience. */
-let found: ('sound' | CorruptError | Error)[];
+let found: ('sound' | StoreCorruptError | Error)[];
 let closed: number;
-let rows: DamagedRows;
+let rows: CorruptRowHandler;
 
-const damaged = (offset: number, more: Partial<CorruptError> = {}): CorruptError =>
+const damaged = (offset: number, more: Partial<StoreCorruptError> = {}): StoreCorruptError =>
   Object.assign(new Error('wrong checksum'), {
     path: '1.seg',
     offset,
     key: undefined,
     revision: undefined,
     ...more,
-  }) as unknown as CorruptError;
+  }) as unknown as StoreCorruptError;
 const member = {
   memberId: 1n,
-  propose: (request: unknown, _auth: undefined, completion: Completion) => void proposed.push({ request, completion }),
+  propose: (request: unknown, _auth: undefined, completion: ProposalCallback) => void proposed.push({ request, completion }),
 };
 const run = (): void => {
   while (clock.step(0));
@@ -41,7 +41,7 @@ beforeEach(() => {
   clock = new FakeClock();
   [hasPeers, meta, lines, proposed, found, closed] = [false, new Map(), [], [], [], 0];
   const note = (message: string, fields: LogFields = {}): void => void lines.push({ message, fields });
-  rows = new DamagedRows({
+  rows = new CorruptRowHandler({
     clock,
     log: { ...silentLog, error: note, warn: note },
     hasPeers: () => hasPeers,
@@ -51,7 +51,7 @@ beforeEach(() => {
         expect([bucket, meta.size]).toEqual(['meta', 0]);
         meta.set(utf8Text(key), value);
       },
-      scan: (from: number, to: number, { onCorrupt }: { readonly onCorrupt: (error: CorruptError) => void }) => {
+      scan: (from: number, to: number, { onCorrupt }: { readonly onCorrupt: (error: StoreCorruptError) => void }) => {
         expect([from, to]).toEqual([0, Infinity]);
         return {
           next: () => {
@@ -66,12 +66,12 @@ beforeEach(() => {
         };
       },
     }),
-  } as unknown as DamagedRowsOptions);
+  } as unknown as CorruptRowHandlerOptions);
 });
 
 describe('a member alone', () => {
   it('raises the alarm and marks it as its own, so that a start serves the other rows', () => {
-    rows.bind(member, nullTransport);
+    rows.bind(member, nullPeerTransport);
     expect([rows.areServed, proposed]).toEqual([false, []]);
     rows.met(damaged(5));
     // Not in the middle of what met it.
@@ -87,12 +87,12 @@ describe('a member alone', () => {
     rows.met(damaged(5));
     run();
     expect(proposed).toEqual([]);
-    rows.bind(member, nullTransport);
+    rows.bind(member, nullPeerTransport);
     expect(proposed).toHaveLength(1);
   });
 
   it('raises it again each second until that works, for a minute', () => {
-    rows.bind(member, nullTransport);
+    rows.bind(member, nullPeerTransport);
     rows.met(damaged(5));
     run();
     answer(errors.timeout);
@@ -101,7 +101,7 @@ describe('a member alone', () => {
     clock.step(1000);
     answer();
     expect(clock.step()).toBe(false);
-    rows.bind(member, nullTransport);
+    rows.bind(member, nullPeerTransport);
     let tries = 0;
     for (; proposed.length > 0; tries++) {
       answer(errors.timeout);

@@ -1,12 +1,12 @@
 // A member whose store comes close to its quota makes room, and says so once when it cannot.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Completion } from '../../../../src/api/proposal.ts';
+import type { ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
-import type { AutoCompaction } from '../../../../src/server/maintenance/auto-compaction.ts';
-import { FreeSpace } from '../../../../src/server/maintenance/free-space.ts';
+import type { AutoCompactor } from '../../../../src/server/maintenance/auto-compaction.ts';
+import { AutoSpaceReclaimer } from '../../../../src/server/maintenance/free-space.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
@@ -19,7 +19,7 @@ let failure: Status | undefined;
 /** Ends the defragmentations that were begun. */
 let defragments: ((error?: Error) => void)[];
 let warnings: string[];
-let freeSpace: FreeSpace;
+let freeSpace: AutoSpaceReclaimer;
 let compacting: boolean;
 
 beforeEach(() => {
@@ -38,15 +38,15 @@ beforeEach(() => {
     config: { quotaBackendBytes: 1000, dataDir: 'data' },
     backend,
     alarms: { list: (type: number) => alarms.filter((a) => a.alarm === type) },
-    propose: (request: unknown, _auth: undefined, completion: Completion) => {
+    propose: (request: unknown, _auth: undefined, completion: ProposalCallback) => {
       proposed.push(request);
       completion.complete(failure, undefined);
     },
   };
   member = made;
   const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
-  const compaction = { allowedRevision: () => allowed } as AutoCompaction;
-  freeSpace = new FreeSpace(made as unknown as MemberFacade, log, compaction, () => compacting);
+  const compaction = { allowedRevision: () => allowed } as AutoCompactor;
+  freeSpace = new AutoSpaceReclaimer(made as unknown as MemberFacade, log, compaction, () => compacting);
 });
 
 const look = async (times = 1): Promise<void> => {

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { type PurgeOptions, startPurge } from '../../../../src/server/maintenance/purge.ts';
+import { type FilePurgeOptions, startWalAndSnapshotPurge } from '../../../../src/server/maintenance/purge.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('old segments and snapshots are looked for every half minute, each by its own limit', () => {
   const clock = new FakeClock();
   const purged: string[] = [];
-  const { stop } = startPurge({
+  const { stop } = startWalAndSnapshotPurge({
     config: { maxWals: 3, maxSnapshots: 5 },
     clock,
     log: silentLog,
@@ -15,7 +15,7 @@ it('old segments and snapshots are looked for every half minute, each by its own
     snapshotter: { purge: (keep: number) => purged.push(`${clock.now} snap ${keep}`) },
     walDir: 'wal',
     snapDir: 'snap',
-  } as unknown as PurgeOptions);
+  } as unknown as FilePurgeOptions);
   clock.step();
   clock.step();
   expect(purged).toEqual(['30000 snap 5', '30000 wal 3', '60000 snap 5', '60000 wal 3']);
@@ -30,13 +30,13 @@ it('a disk that does not list its files now is asked again later', () => {
   const list = (): void => {
     if (++listed <= 2) throw new DiskError({ code: 'EMFILE', op: 'list', path: 'wal' });
   };
-  startPurge({
+  startWalAndSnapshotPurge({
     config: { maxWals: 3, maxSnapshots: 5 },
     clock,
     log: { ...silentLog, warn: (text: string) => void warnings.push(text) },
     wal: { purge: list },
     snapshotter: { purge: list },
-  } as unknown as PurgeOptions);
+  } as unknown as FilePurgeOptions);
   clock.step();
   expect([listed, warnings.length]).toEqual([2, 2]);
   clock.step();

@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
 import { utf8Text } from '../../../../src/base/bytes.ts';
 import { ConfChangeType } from '../../../../src/raft/types.ts';
-import { Cluster, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { clusterId, idText, memberId } from '../../../../src/server/membership/ids.ts';
-import { decodeMember, decodeMemberContext, encodeMemberContext, memberJson } from '../../../../src/server/membership/member-json.ts';
+import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
+import { decodeMember, decodeMemberContext, encodeMemberContext, formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import { checkAddVoter, checkPromoteMember, checkRemoveMember } from '../../../../src/server/membership/reconfig-rules.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
@@ -32,47 +32,47 @@ const voter = (id: bigint, name = `m${id}`): ClusterMember => ({
 
 describe('ids', () => {
   it('are etcd’s', () => {
-    const id = memberId({ peerUrls: ['http://127.0.0.1:42380'], clusterToken: 'etcd-cluster' });
-    expect(idText(id)).toBe('667880157b8812c8');
-    expect(idText(clusterId([id]))).toBe('dc50b8daae93b3e0');
+    const id = computeMemberId({ peerUrls: ['http://127.0.0.1:42380'], clusterToken: 'etcd-cluster' });
+    expect(formatIdAsHex(id)).toBe('667880157b8812c8');
+    expect(formatIdAsHex(computeClusterId([id]))).toBe('dc50b8daae93b3e0');
   });
 
   it('are the first eight bytes of a hash, of URLs and of ids in their order', () => {
     const hash = (bytes: string | Uint8Array): bigint => createHash('sha1').update(bytes).digest().readBigUInt64BE(0);
     const peerUrls = ['http://b:1', 'http://a:1'];
-    expect(memberId({ peerUrls, clusterToken: 't' })).toBe(hash('http://a:1http://b:1t'));
-    expect(memberId({ peerUrls, clusterToken: '', addedAtSeconds: 1700000000 })).toBe(hash('http://a:1http://b:11700000000'));
-    expect(clusterId([2n ** 63n, 3n])).toBe(hash(Buffer.from('00000000000000038000000000000000', 'hex')));
+    expect(computeMemberId({ peerUrls, clusterToken: 't' })).toBe(hash('http://a:1http://b:1t'));
+    expect(computeMemberId({ peerUrls, clusterToken: '', addedAtSeconds: 1700000000 })).toBe(hash('http://a:1http://b:11700000000'));
+    expect(computeClusterId([2n ** 63n, 3n])).toBe(hash(Buffer.from('00000000000000038000000000000000', 'hex')));
   });
 
   it('have 64 bits and no sign', () => {
-    expect(idText(-1n)).toBe('ffffffffffffffff');
+    expect(formatIdAsHex(-1n)).toBe('ffffffffffffffff');
     expect(decodeMember(Buffer.from(`{"id":${2n ** 64n + 7n}}`)).id).toBe(7n);
   });
 
   it('do not depend on the order of URLs and members', () => {
-    const of = (peerUrls: string[]): bigint => memberId({ peerUrls, clusterToken: 't' });
+    const of = (peerUrls: string[]): bigint => computeMemberId({ peerUrls, clusterToken: 't' });
     expect(of(['http://b:1', 'http://a:1'])).toBe(of(['http://a:1', 'http://b:1']));
-    expect(clusterId([3n, 2n ** 63n])).toBe(clusterId([2n ** 63n, 3n]));
-    expect(memberId({ peerUrls: ['http://a:1'], clusterToken: 't', addedAtSeconds: 5 })).not.toBe(of(['http://a:1']));
-    expect(idText(0xabcn)).toBe('abc');
+    expect(computeClusterId([3n, 2n ** 63n])).toBe(computeClusterId([2n ** 63n, 3n]));
+    expect(computeMemberId({ peerUrls: ['http://a:1'], clusterToken: 't', addedAtSeconds: 5 })).not.toBe(of(['http://a:1']));
+    expect(formatIdAsHex(0xabcn)).toBe('abc');
   });
 });
 
 describe('member JSON', () => {
   it('is etcd’s, and its ids are exact', () => {
-    expect(memberJson(one)).toBe(
+    expect(formatMemberJson(one)).toBe(
       '{"id":7383792418829112008,"peerURLs":["http://127.0.0.1:42380"],"name":"default","clientURLs":["http://127.0.0.1:42379"]}',
     );
-    expect(memberJson(learner)).toBe('{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true}');
-    expect(decodeMember(Buffer.from(memberJson(one)))).toEqual(one);
-    expect(decodeMember(Buffer.from(memberJson({ ...one, id: 2n ** 64n - 1n }))).id).toBe(2n ** 64n - 1n);
+    expect(formatMemberJson(learner)).toBe('{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true}');
+    expect(decodeMember(Buffer.from(formatMemberJson(one)))).toEqual(one);
+    expect(decodeMember(Buffer.from(formatMemberJson({ ...one, id: 2n ** 64n - 1n }))).id).toBe(2n ** 64n - 1n);
   });
 
   it('keeps what looks like an id inside of names', () => {
     const odd = { ...one, name: '"id":7 <&> "id": 9' };
-    expect(memberJson(odd)).toContain('\\u003c\\u0026\\u003e');
-    expect(decodeMember(Buffer.from(memberJson(odd)))).toEqual(odd);
+    expect(formatMemberJson(odd)).toContain('\\u003c\\u0026\\u003e');
+    expect(decodeMember(Buffer.from(formatMemberJson(odd)))).toEqual(odd);
   });
 
   it.each(['7', 'null', '[]', '{'])('is not %s', (text) => {
@@ -88,7 +88,7 @@ describe('member JSON', () => {
 
 describe('the data of a raft snapshot', () => {
   it('is etcd’s, byte for byte', () => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(one);
     cluster.setVersion('3.7.0');
     expect(utf8Text(cluster.v2Snapshot())).toBe(golden('one'));
@@ -99,7 +99,7 @@ describe('the data of a raft snapshot', () => {
   });
 
   it('holds what a member has published of itself, and who was removed in the order of ids', () => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(voter(1n, ''));
     cluster.add(voter(2n, 'named'));
     cluster.add({ ...voter(3n, ''), clientUrls: ['http://c:1'] });
@@ -120,7 +120,7 @@ describe('the data of a raft snapshot', () => {
   });
 
   it('holds many removed members', () => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(one);
     for (let i = 1n; i <= 1500n; i++) cluster.remove(i);
     const data = JSON.parse(utf8Text(cluster.v2Snapshot())) as { WatcherHub: { EventHistory: { StartIndex: number; LastIndex: number } } };
@@ -131,7 +131,7 @@ describe('the data of a raft snapshot', () => {
 describe('the buckets', () => {
   it('hold the cluster over a restart', () => {
     const backend = new ModelBackend();
-    const cluster = new Cluster(backend, 1n);
+    const cluster = new ClusterMembership(backend, 1n);
     let changes = 0;
     cluster.onChange(() => changes++);
     cluster.add(one);
@@ -144,7 +144,7 @@ describe('the buckets', () => {
     cluster.setVersion('3.7.0');
     cluster.setDowngrade(true, '3.6.0');
     expect([changes, cluster.downgrade, cluster.clusterId]).toEqual([9, { enabled: true, targetVersion: '3.6.0' }, 1n]);
-    const again = new Cluster(backend, 1n);
+    const again = new ClusterMembership(backend, 1n);
     expect(again.members()).toEqual([
       { ...learner, isLearner: false, peerUrls: ['http://new:1'], name: 'late', clientUrls: ['http://c:1'] },
       one,
@@ -163,17 +163,17 @@ describe('the buckets', () => {
 
 describe('a cluster', () => {
   it('that is new has no version, and goes down to none', () => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     expect([cluster.version, cluster.downgrade]).toEqual([undefined, { enabled: false, targetVersion: '' }]);
   });
 
   it('is read again when another store has taken the place of its own', () => {
     const backend = new ModelBackend();
-    const cluster = new Cluster(backend, 1n);
+    const cluster = new ClusterMembership(backend, 1n);
     cluster.add(one);
     let changes = 0;
     cluster.onChange(() => changes++);
-    const newer = new Cluster(backend, 1n);
+    const newer = new ClusterMembership(backend, 1n);
     newer.add(voter(5n));
     newer.remove(one.id);
     newer.setVersion('3.7.0');
@@ -183,29 +183,29 @@ describe('a cluster', () => {
   });
 
   it('tells a removed member so only when no crash takes that back', () => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     for (const m of [one, learner]) cluster.add(m);
     for (const m of [one, learner]) cluster.remove(m.id);
-    expect([cluster.isRemoved(one.id), cluster.isRemovedForGood(one.id)]).toEqual([true, false]);
-    cluster.settleRemoval(one.id);
-    expect([one.id, learner.id, 77n].map((id) => cluster.isRemovedForGood(id))).toEqual([true, false, false]);
+    expect([cluster.isRemoved(one.id), cluster.isDurablyRemoved(one.id)]).toEqual([true, false]);
+    cluster.markRemovalDurable(one.id);
+    expect([one.id, learner.id, 77n].map((id) => cluster.isDurablyRemoved(id))).toEqual([true, false, false]);
     // What is read from the store is durable.
     cluster.restore();
-    expect(cluster.isRemovedForGood(learner.id)).toBe(true);
+    expect(cluster.isDurablyRemoved(learner.id)).toBe(true);
   });
 
   it('tells members so from the start on if the log removes them by force', () => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     for (const m of [one, learner]) cluster.add(m);
     cluster.forceOut([one.id]);
-    expect([one.id, learner.id].map((id) => cluster.isRemovedForGood(id))).toEqual([true, false]);
+    expect([one.id, learner.id].map((id) => cluster.isDurablyRemoved(id))).toEqual([true, false]);
     // The store does not know it yet.
     expect([cluster.isRemoved(one.id), cluster.members().length]).toEqual([false, 2]);
   });
 
   it('does not bring back a member that tells of itself after it was removed', () => {
     const backend = new ModelBackend();
-    const cluster = new Cluster(backend, 1n);
+    const cluster = new ClusterMembership(backend, 1n);
     cluster.add(one);
     cluster.remove(one.id);
     cluster.updateAttributes(one.id, 'late', []);
@@ -215,8 +215,8 @@ describe('a cluster', () => {
 });
 
 describe('configuration changes', () => {
-  const make = (): Cluster => {
-    const cluster = new Cluster(new ModelBackend(), 1n);
+  const make = (): ClusterMembership => {
+    const cluster = new ClusterMembership(new ModelBackend(), 1n);
     for (const m of [one, learner]) cluster.add(m);
     cluster.remove(77n);
     return cluster;

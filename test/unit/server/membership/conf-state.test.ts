@@ -1,11 +1,11 @@
 // Who votes, by the store and by raft's configuration: the same for every member, whatever the order in which it reads them.
 import { describe, expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
-import { Cluster, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { confStateOfMembers, membersIn, strangersIn, withoutStrangers } from '../../../../src/server/membership/conf-state.ts';
-import { idText } from '../../../../src/server/membership/ids.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
+import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { confStateOfMembers, readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../../../../src/server/membership/conf-state.ts';
+import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
 const member = (id: bigint, isLearner = false): ClusterMember => ({
@@ -29,11 +29,11 @@ const high = 2n ** 63n + 1n;
 describe('the members of a store', () => {
   it('are without those who were removed, though an old version has put them back', () => {
     const backend = new ModelBackend();
-    const cluster = new Cluster(backend, 1n);
+    const cluster = new ClusterMembership(backend, 1n);
     for (const id of [2n, 3n]) cluster.add(member(id));
     cluster.remove(3n);
-    backend.put('members', utf8(idText(3n)), utf8(memberJson(member(3n))));
-    expect(membersIn(backend).map((m) => m.id)).toEqual([2n]);
+    backend.put('members', utf8Bytes(formatIdAsHex(3n)), utf8Bytes(formatMemberJson(member(3n))));
+    expect(readStoredMembers(backend).map((m) => m.id)).toEqual([2n]);
   });
 
   it('have their roles, by ascending id', () => {
@@ -53,20 +53,20 @@ describe('strangers in a configuration', () => {
   });
 
   it('are found in every role, each once, by ascending id', () => {
-    expect(strangersIn(joint, new Set([1n, 2n, 3n]))).toEqual([9n, 10n, 20n, 30n, high]);
-    expect(strangersIn(joint, new Set([1n, 2n, 3n, 9n, 10n, 20n, 30n, high]))).toEqual([]);
+    expect(unknownIdsInConfState(joint, new Set([1n, 2n, 3n]))).toEqual([9n, 10n, 20n, 30n, high]);
+    expect(unknownIdsInConfState(joint, new Set([1n, 2n, 3n, 9n, 10n, 20n, 30n, high]))).toEqual([]);
   });
 
   it('are taken out of every role; a change that nobody is left to confirm is over', () => {
     const known = new Set([1n, 2n, 3n]);
-    expect(withoutStrangers(joint, known)).toEqual({
+    expect(confStateWithoutUnknownIds(joint, known)).toEqual({
       voters: [1n],
       learners: [2n],
       votersOutgoing: [1n],
       learnersNext: [3n],
       autoLeave: true,
     });
-    expect(withoutStrangers({ ...joint, votersOutgoing: [9n] }, known)).toMatchObject({ votersOutgoing: [], autoLeave: false });
-    expect(withoutStrangers({ ...joint, autoLeave: false }, known).autoLeave).toBe(false);
+    expect(confStateWithoutUnknownIds({ ...joint, votersOutgoing: [9n] }, known)).toMatchObject({ votersOutgoing: [], autoLeave: false });
+    expect(confStateWithoutUnknownIds({ ...joint, autoLeave: false }, known).autoLeave).toBe(false);
   });
 });

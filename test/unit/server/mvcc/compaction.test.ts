@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import { rowKeyText } from '../../../../src/server/mvcc/key-value.ts';
-import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
+import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import { bytes, everything, Harness, keyRange, rangeText } from './harness.ts';
 
@@ -84,8 +84,8 @@ describe('what stays and what goes', () => {
     h.put('a', '3'); // 8
     h.compact(7);
     expect(rowsOf(h)).toEqual(['3 a', '7t c', '8 a']);
-    expect(h.backend.get('meta', utf8('scheduledCompactRev'))).toEqual(revisionKey(7, 0));
-    expect(h.backend.get('meta', utf8('finishedCompactRev'))).toEqual(revisionKey(7, 0));
+    expect(h.backend.get('meta', utf8Bytes('scheduledCompactRev'))).toEqual(encodeRevisionKey(7, 0));
+    expect(h.backend.get('meta', utf8Bytes('finishedCompactRev'))).toEqual(encodeRevisionKey(7, 0));
     h.compact(8);
     expect(rowsOf(h)).toEqual(['8 a']);
   });
@@ -207,7 +207,7 @@ describe('crash', () => {
       h.clock.settle();
       expect(states(h, 250)).toEqual(stateBefore);
       expect(rowsOf(h)).toEqual(rowsOf(expected));
-      expect(h.backend.get('meta', utf8('finishedCompactRev'))).toEqual(revisionKey(250, 0));
+      expect(h.backend.get('meta', utf8Bytes('finishedCompactRev'))).toEqual(encodeRevisionKey(250, 0));
       expect(hashKV(h, 300)).toEqual(hashKV(expected, 300));
     }
   });
@@ -228,7 +228,7 @@ describe('crash', () => {
   test('a scheduled mark without rows behind it, as a restore with a bumped revision leaves it', () => {
     const h = new Harness({ journal: true });
     h.put('a', '1');
-    h.backend.put('meta', utf8('scheduledCompactRev'), revisionKey(1_000_000, 0));
+    h.backend.put('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(1_000_000, 0));
     h.store.close();
     h.store = h.open();
     expect(h.store.currentRev).toBe(1_000_000);
@@ -393,7 +393,7 @@ function rowsOf(h: Harness): string[] {
   const scan = h.backend.scan(0, Infinity);
   const rows: string[] = [];
   for (let row = scan.next(); row !== undefined; row = scan.next()) {
-    rows.push(`${String(row.main)}${row.tombstone ? 't' : ''} ${rowKeyText(row.value)}`);
+    rows.push(`${String(row.main)}${row.tombstone ? 't' : ''} ${readRowKeyAsLatin1(row.value)}`);
   }
   scan.close();
   return rows;

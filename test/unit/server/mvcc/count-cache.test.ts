@@ -1,16 +1,16 @@
 // Counts that pagers left behind: which one is nearest, and how many are kept.
 import { describe, expect, it } from 'vitest';
-import { CountCache, countCacheStartsMax } from '../../../../src/server/mvcc/count-cache.ts';
+import { RangeCountCache, countCacheStartsMax } from '../../../../src/server/mvcc/count-cache.ts';
 import { bytes } from './harness.ts';
 
 const end = bytes('z');
-const find = (counts: CountCache, start: string, rev = 5, to = end): string | undefined => {
+const find = (counts: RangeCountCache, start: string, rev = 5, to = end): string | undefined => {
   const near = counts.find(rev, bytes(start), to);
   return near === undefined ? undefined : `${near.side} ${Buffer.from(near.start).toString()} ${near.count}`;
 };
 
 it('the nearest one below comes first, then the nearest one above', () => {
-  const counts = new CountCache(1);
+  const counts = new RangeCountCache(1);
   for (const [i, start] of ['c', 'e', 'd', 'g', 'h'].entries()) counts.put(5, bytes(start), end, 10 + i);
   expect(['e', 'f', 'i', 'b', 'c\0'].map((start) => find(counts, start))).toEqual([
     'same e 11',
@@ -19,13 +19,13 @@ it('the nearest one below comes first, then the nearest one above', () => {
     'above c 10',
     'below c 10',
   ]);
-  const above = new CountCache(1);
+  const above = new RangeCountCache(1);
   for (const start of ['e', 'c', 'd']) above.put(5, bytes(start), end, 1);
   expect(find(above, 'b')).toBe('above c 1');
 });
 
 it('another revision or end is another matter', () => {
-  const counts = new CountCache(1);
+  const counts = new RangeCountCache(1);
   counts.put(5, bytes('a'), end, 1);
   expect([find(counts, 'a', 6), find(counts, 'a', 5, bytes('y')), find(counts, 'a', 5)]).toEqual([undefined, undefined, 'same a 1']);
   counts.clear();
@@ -34,7 +34,7 @@ it('another revision or end is another matter', () => {
 
 describe('what is kept', () => {
   it('is worth it: a thousand keys and more', () => {
-    const counts = new CountCache();
+    const counts = new RangeCountCache();
     counts.put(5, bytes('a'), end, 999);
     expect(find(counts, 'a')).toBeUndefined();
     counts.put(5, bytes('a'), end, 1000);
@@ -42,7 +42,7 @@ describe('what is kept', () => {
   });
 
   it('are the newest pages, each once', () => {
-    const counts = new CountCache(1);
+    const counts = new RangeCountCache(1);
     const starts = Array.from({ length: countCacheStartsMax }, (_, i) => String.fromCharCode(97 + i));
     for (const start of starts) counts.put(5, bytes(start), end, 1);
     // One that is there is renewed, and takes nobody's place.

@@ -1,14 +1,14 @@
 // A row that cannot be read: who asks for it is told so, the member says whether it goes on, and all else goes on as before.
 import { describe, expect, test } from 'vitest';
-import { sweptVersions } from '../../../../src/server/mvcc/index-sweep.ts';
-import { DamagedRowError, type RangeResult, type ReadError } from '../../../../src/server/mvcc/types.ts';
-import { CorruptError, type KeyRange, type RowScan, type ScanOptions } from '../../../../src/store/backend.ts';
+import { indexSweepVersionsPerStep } from '../../../../src/server/mvcc/index-sweep.ts';
+import { CorruptRowError, type RangeResult, type MvccReadError } from '../../../../src/server/mvcc/types.ts';
+import { StoreCorruptError, type KeyRange, type RowScan, type RowScanOptions } from '../../../../src/store/backend.ts';
 import { bytes, decodeKv, eventText, everything, Harness, keyRange, query, rangeText, watchOptions } from './harness.ts';
 
 interface Damage {
   readonly h: Harness;
   /** What the member was told of. */
-  readonly told: CorruptError[];
+  readonly told: StoreCorruptError[];
   /** Rows with this value cannot be read. */
   value: string;
 }
@@ -18,10 +18,10 @@ function setUp({
   isFetched,
   ...options
 }: { readonly goesOn?: boolean; readonly isFetched?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
-  const told: CorruptError[] = [];
+  const told: StoreCorruptError[] = [];
   const h = new Harness(goesOn === false ? options : { ...options, damaged: (error) => (told.push(error), isFetched) });
   const damage: Damage = { h, told, value: 'bad' };
-  const error = (): CorruptError => new CorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
+  const error = (): StoreCorruptError => new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   const read = h.backend.read.bind(h.backend);
   h.backend.read = (version) => {
     const row = read(version);
@@ -29,7 +29,7 @@ function setUp({
     return row;
   };
   const scan = h.backend.scan.bind(h.backend);
-  h.backend.scan = (from, to, { onCorrupt }: ScanOptions = {}): RowScan => {
+  h.backend.scan = (from, to, { onCorrupt }: RowScanOptions = {}): RowScan => {
     const inner = scan(from, to);
     return {
       next() {
@@ -47,8 +47,8 @@ function setUp({
 }
 
 /** A sliced range, to its end. */
-function sliced(h: Harness, range: KeyRange): { error: ReadError | undefined; result: RangeResult | undefined } {
-  const answers: { error: ReadError | undefined; result: RangeResult | undefined }[] = [];
+function sliced(h: Harness, range: KeyRange): { error: MvccReadError | undefined; result: RangeResult | undefined } {
+  const answers: { error: MvccReadError | undefined; result: RangeResult | undefined }[] = [];
   h.store.rangeSliced(query(range), { cancelled: false }, (error, result) => void answers.push({ error, result }));
   h.clock.drain();
   expect(answers).toHaveLength(1);
@@ -62,7 +62,7 @@ describe('a range', () => {
   ])('%s has no answer, and others do', (_, range) => {
     const { h, told } = setUp();
     for (const [key, value] of ['a1', 'bbad', 'c3'].map((t) => [t[0] as string, t.slice(1)] as const)) h.put(key, value);
-    expect(() => h.range(range)).toThrow(DamagedRowError);
+    expect(() => h.range(range)).toThrow(CorruptRowError);
     expect(told.map((e) => e.message)).toEqual(['x.seg: offset 7: a wrong checksum']);
     expect(sliced(h, range).error).toMatchObject({ code: 'damaged-row', cause: told[1] });
     expect(rangeText(h.range(keyRange('c')))).toEqual(['c=3 4/4/1']);
@@ -85,8 +85,8 @@ describe('a range', () => {
   test('ends the member that cannot go on; and an error of another kind is none of a row', () => {
     const { h } = setUp({ goesOn: false });
     h.put('a', 'bad');
-    expect(() => h.range(keyRange('a'))).toThrow(CorruptError);
-    expect(() => sliced(h, keyRange('a'))).toThrow(CorruptError);
+    expect(() => h.range(keyRange('a'))).toThrow(StoreCorruptError);
+    expect(() => sliced(h, keyRange('a'))).toThrow(StoreCorruptError);
     const other = setUp();
     other.h.put('a', '1');
     other.h.backend.read = () => {
@@ -113,11 +113,11 @@ describe('a write', () => {
     const { h } = setUp();
     h.put('a', 'bad');
     h.txn((t) => {
-      expect(() => t.range(query(keyRange('a')))).toThrow(DamagedRowError);
+      expect(() => t.range(query(keyRange('a')))).toThrow(CorruptRowError);
       expect(t.damaged).toBeUndefined();
       t.put(bytes('b'), bytes('1'), 0n);
       expect(t.range(query(keyRange('a')))).toEqual({ kvs: [], count: 0, rev: 3 });
-      expect(t.damaged).toBeInstanceOf(DamagedRowError);
+      expect(t.damaged).toBeInstanceOf(CorruptRowError);
       // Other errors are its caller's.
       expect(() => t.range(query(keyRange('a'), { rev: 9 }))).toThrow('');
       t.put(bytes('c'), bytes('1'), 0n);
@@ -154,7 +154,7 @@ describe.each([
   test.each(['left', 'written', 'written after the revision', 'compacted'])('when it is a tombstone, and its key was %s', (then) => {
     const { h } = setUp({ hashedKeysMax });
     // The versions of the key lie in two steps of the walk through the index.
-    for (let i = 0; i < sweptVersions - 1; i++) h.put(`a${i}`, '1');
+    for (let i = 0; i < indexSweepVersionsPerStep - 1; i++) h.put(`a${i}`, '1');
     h.put('bad', 'old');
     h.delete('bad');
     if (then === 'written') h.put('bad', 'new');

@@ -1,10 +1,10 @@
 // The first compaction of a store reads no rows before the first one that replaced another, whatever happened to the store before.
 import { expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { open, settle } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -21,7 +21,7 @@ class Filled {
   /** Versions of each key that should be in the store. */
   readonly versions = new Map<string, Version[]>();
   backend: LogBackend;
-  store: Store;
+  store: WatchableStore;
   #index = 0;
 
   constructor(seed: number) {
@@ -30,15 +30,15 @@ class Filled {
     [this.backend, this.store] = this.#open();
   }
 
-  #open(): [LogBackend, Store] {
+  #open(): [LogBackend, WatchableStore] {
     const backend = open(this.disk, this.clock, { verify: false });
-    return [backend, new Store({ backend, clock: this.clock, log: silentLog, hashedKeysMax: 0 })];
+    return [backend, new WatchableStore({ backend, clock: this.clock, log: silentLog, hashedKeysMax: 0 })];
   }
 
   write(key: string, isDeleted = false): void {
     const txn = this.store.write();
-    if (isDeleted) txn.deleteRange({ key: utf8(key), end: undefined });
-    else txn.put(utf8(key), Buffer.alloc(100, 'v'), 0n);
+    if (isDeleted) txn.deleteRange({ key: utf8Bytes(key), end: undefined });
+    else txn.put(utf8Bytes(key), Buffer.alloc(100, 'v'), 0n);
     txn.end();
     this.backend.setConsistentIndex(++this.#index, 1);
     this.versions.set(key, [...(this.versions.get(key) ?? []), { main: this.store.currentRev, isDeleted }]);

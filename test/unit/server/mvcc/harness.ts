@@ -1,9 +1,9 @@
 /** A store on the model backend with short forms of its calls. */
-import { emptyBytes, latin1, prefixEnd, utf8 } from '../../../../src/base/bytes.ts';
+import { emptyBytes, bytesToLatin1, prefixEnd, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import type { KeyRange } from '../../../../src/store/backend.ts';
-import { Store, type StoreOptions } from '../../../../src/server/mvcc/store.ts';
+import { WatchableStore, type MvccStoreOptions } from '../../../../src/server/mvcc/store.ts';
 import type { RangeQuery, RangeResult, WatchEvent, WatchOptions } from '../../../../src/server/mvcc/types.ts';
 import type { WriteTxn } from '../../../../src/server/mvcc/write-txn.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -20,7 +20,7 @@ export interface Kv {
 
 export function decodeKv(bytes: Uint8Array): Kv {
   const kv = KeyValue.decode(bytes);
-  return { ...kv, key: latin1(kv.key), value: latin1(kv.value) };
+  return { ...kv, key: bytesToLatin1(kv.key), value: bytesToLatin1(kv.value) };
 }
 
 export const everything: KeyRange = { key: Buffer.of(0), end: emptyBytes };
@@ -64,18 +64,18 @@ export function rangeText(result: RangeResult): string[] {
 export class Harness {
   readonly clock: FakeClock;
   backend: ModelBackend;
-  store: Store;
-  readonly #options: Partial<StoreOptions>;
+  store: WatchableStore;
+  readonly #options: Partial<MvccStoreOptions>;
 
-  constructor(options: Partial<StoreOptions> & { journal?: boolean } = {}) {
+  constructor(options: Partial<MvccStoreOptions> & { journal?: boolean } = {}) {
     this.clock = new FakeClock({ startMs: 1000 });
     this.#options = options;
     this.backend = new ModelBackend({ clock: this.clock, journal: options.journal ?? false });
     this.store = this.open();
   }
 
-  open(): Store {
-    return new Store({ log: silentLog, clock: this.clock, ...this.#options, backend: this.backend });
+  open(): WatchableStore {
+    return new WatchableStore({ log: silentLog, clock: this.clock, ...this.#options, backend: this.backend });
   }
 
   /** Power loss and restart. */
@@ -96,7 +96,7 @@ export class Harness {
   }
 
   put(key: string, value: string, lease = 0n): number {
-    return this.txn((t) => t.put(bytes(key), utf8(value), lease));
+    return this.txn((t) => t.put(bytes(key), utf8Bytes(value), lease));
   }
 
   delete(key: string, end?: string): { deleted: number; rev: number } {

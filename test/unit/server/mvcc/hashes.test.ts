@@ -1,9 +1,9 @@
 // HashKV and Hash equal what a real etcd answered after the same operations (recorded by record-hashes.mjs).
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
-import { BackendHash } from '../../../../src/server/mvcc/hash.ts';
+import { BackendHashTask } from '../../../../src/server/mvcc/hash.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import type { WriteTxn } from '../../../../src/server/mvcc/write-txn.ts';
@@ -60,12 +60,12 @@ function hashOf(h: Harness, rev: number): HashResult | undefined {
 function fillBuckets(h: Harness, member: NonNullable<Step['member']>): void {
   const { backend } = h;
   const { id, peerURLs, name, clientURLs } = member;
-  const json = (value: unknown): Uint8Array => utf8(JSON.stringify(value).replace('"ID"', id));
-  backend.put('auth', utf8('authRevision'), Buffer.from('0000000000000001', 'hex'));
-  backend.put('cluster', utf8('clusterVersion'), utf8('3.7.0'));
-  backend.put('members', utf8(BigInt(id).toString(16)), json({ id: 'ID', peerURLs, name, clientURLs }));
-  backend.put('meta', utf8('confState'), json({ voters: ['ID'], auto_leave: false }));
-  backend.put('meta', utf8('storageVersion'), utf8('3.7.0'));
+  const json = (value: unknown): Uint8Array => utf8Bytes(JSON.stringify(value).replace('"ID"', id));
+  backend.put('auth', utf8Bytes('authRevision'), Buffer.from('0000000000000001', 'hex'));
+  backend.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes('3.7.0'));
+  backend.put('members', utf8Bytes(BigInt(id).toString(16)), json({ id: 'ID', peerURLs, name, clientURLs }));
+  backend.put('meta', utf8Bytes('confState'), json({ voters: ['ID'], auto_leave: false }));
+  backend.put('meta', utf8Bytes('storageVersion'), utf8Bytes('3.7.0'));
 }
 
 describe.each(recording.scenarios)('$name', ({ steps }) => {
@@ -112,7 +112,7 @@ test('the hash of everything takes a part of a large bucket at a time', () => {
       };
     let hash = 0;
     const backend = { view: () => view } as unknown as Backend;
-    const work = new BackendHash({ backend, clock: clock as unknown as Clock, damaged: () => undefined, done: (value) => (hash = value) });
+    const work = new BackendHashTask({ backend, clock: clock as unknown as Clock, damaged: () => undefined, done: (value) => (hash = value) });
     let slices = 0;
     while (!work.slice(clock.looks)) slices++;
     return { hash, slices };

@@ -1,11 +1,11 @@
 // The tree stays flat, in whatever order ranges come and go, and finds no range that a plain list would not.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { type Interval, IntervalTree } from '../../../../src/server/mvcc/interval-tree.ts';
+import { type KeyInterval, IntervalTree } from '../../../../src/server/mvcc/interval-tree.ts';
 
 /** What an AVL tree of so many nodes may have. */
 const highest = (count: number): number => Math.floor(1.4405 * Math.log2(count + 2) - 0.3277);
-const range = (n: number, length = 1): Interval => ({
+const range = (n: number, length = 1): KeyInterval => ({
   keyText: String(n).padStart(5, '0'),
   endText: length === 0 ? '' : String(n + length).padStart(5, '0'),
 });
@@ -17,8 +17,8 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
   ['from the middle', (i) => (i % 2 === 0 ? 500 + i / 2 : 499 - (i - 1) / 2)],
 ])('ranges that come %s', (_, place) => {
   const random = new SeededRandom(3);
-  const tree = new IntervalTree<Interval>();
-  const all: Interval[] = [];
+  const tree = new IntervalTree<KeyInterval>();
+  const all: KeyInterval[] = [];
   for (let i = 0; i < 1000; i++) {
     // Every tenth has no end.
     const item = range(place(i, random), i % 10 === 0 ? 0 : 1 + (random.u32() % 20));
@@ -29,7 +29,7 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
   const check = (): void => {
     const n = random.u32() % 1000;
     const key = `${String(n).padStart(5, '0')}x`;
-    const found: Interval[] = [];
+    const found: KeyInterval[] = [];
     tree.find(key, found);
     expect(new Set(found)).toEqual(new Set(all.filter((i) => i.keyText <= key && (i.endText === '' || key < i.endText))));
   };
@@ -37,19 +37,19 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
     if (left % 50 === 0) check();
     // Mostly neighbours go, so that one side is thinned out.
     const at = random.u32() % 3 === 0 ? random.u32() % left : 0;
-    tree.delete(all.splice(at, 1)[0] as Interval);
+    tree.delete(all.splice(at, 1)[0] as KeyInterval);
     expect(tree.height).toBeLessThanOrEqual(highest(all.length));
   }
   expect([tree.empty, tree.height]).toEqual([true, 0]);
 });
 
 it('equal ranges share a place, and each leaves on its own', () => {
-  const tree = new IntervalTree<Interval>();
+  const tree = new IntervalTree<KeyInterval>();
   const twins = [range(1, 5), range(1, 5), range(1, 6)];
   for (const item of twins) tree.add(item);
   expect(tree.height).toBe(2);
-  const found: Interval[] = [];
-  tree.delete(twins[0] as Interval);
+  const found: KeyInterval[] = [];
+  tree.delete(twins[0] as KeyInterval);
   tree.find('00002', found);
   expect(found).toHaveLength(2);
   expect(found).not.toContain(twins[0]);

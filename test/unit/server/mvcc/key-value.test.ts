@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { encodeDeleteEvent, encodeKeyValue, encodeTombstone, rowKey, rowKeyText } from '../../../../src/server/mvcc/key-value.ts';
+import { encodeDeleteEvent, encodeKeyValue, encodeTombstone, readRowKey, readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
 
 const numbers = [
   1,
@@ -40,8 +40,8 @@ describe('rows', () => {
       };
       const row = encodeKeyValue(kv.key, kv.createRevision, kv.modRevision, kv.version, kv.value, kv.lease);
       expect(Buffer.compare(row, KeyValue.encode(kv))).toBe(0);
-      expect(Buffer.compare(rowKey(row), kv.key)).toBe(0);
-      expect(rowKeyText(row)).toBe(Buffer.from(kv.key).toString('latin1'));
+      expect(Buffer.compare(readRowKey(row), kv.key)).toBe(0);
+      expect(readRowKeyAsLatin1(row)).toBe(Buffer.from(kv.key).toString('latin1'));
       expect(Buffer.compare(encodeTombstone(kv.key), KeyValue.encode({ key: kv.key }))).toBe(0);
       expect(Buffer.compare(encodeDeleteEvent(kv.key, kv.modRevision), KeyValue.encode({ key: kv.key, modRevision: kv.modRevision }))).toBe(
         0,
@@ -50,7 +50,7 @@ describe('rows', () => {
   });
 
   test('an empty row has an empty key', () => {
-    expect(rowKey(new Uint8Array(0))).toHaveLength(0);
-    expect(rowKeyText(new Uint8Array(0))).toBe('');
+    expect(readRowKey(new Uint8Array(0))).toHaveLength(0);
+    expect(readRowKeyAsLatin1(new Uint8Array(0))).toBe('');
   });
 });

@@ -1,11 +1,11 @@
 // A compaction of hours, on the real store: it opens its scan anew now and then, and must end as a quick one does.
 import { expect, test } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
-import type { Row } from '../../../../src/store/backend.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { open } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -17,11 +17,11 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { verify: false });
-  const store = new Store({ backend, clock, log: silentLog, compactionBatchRows: 10, compactionSleepMs: sleepMs });
+  const store = new WatchableStore({ backend, clock, log: silentLog, compactionBatchRows: 10, compactionSleepMs: sleepMs });
   let index = 0;
   const write = (keys: readonly string[], value: string): void => {
     const txn = store.write();
-    for (const key of keys) txn.put(utf8(key), utf8(value), 0n);
+    for (const key of keys) txn.put(utf8Bytes(key), utf8Bytes(value), 0n);
     txn.end();
     backend.setConsistentIndex(++index, 1);
   };
@@ -47,7 +47,7 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
   }
   const rows: string[] = [];
   const scan = backend.scan(0, rev + 1);
-  for (let row: Row | undefined = scan.next(); row !== undefined; row = scan.next()) rows.push(`${String(row.main)}/${String(row.sub)}`);
+  for (let row: RevisionRow | undefined = scan.next(); row !== undefined; row = scan.next()) rows.push(`${String(row.main)}/${String(row.sub)}`);
   scan.close();
   store.close();
   return { tookMs: clock.mono() - began, hash, rows };

@@ -4,9 +4,9 @@
  * With `journal` it also models power loss: everything that changes it is written down, a commit marks how much is durable, and `crash`
  * gives the backend that a restart would find.
  */
-import { framedBytes, type RowGather } from '../../../../src/store/row-gather.ts';
-import { versionsAtOnce, type VersionList } from '../../../../src/store/version-list.ts';
-import { compareBytes, copyBytes, fromLatin1, latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { framedRowBytes, type RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { versionBatchMax, type VersionList } from '../../../../src/store/version-list.ts';
+import { compareBytes, copyBytes, latin1ToBytes, bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { invariant } from '../../../../src/base/invariant.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
@@ -14,20 +14,20 @@ import type {
   Backend,
   BackendView,
   BucketName,
-  CursorOptions,
+  VersionCursorOptions,
   KeyRange,
   KeyVersion,
   NewestVersion,
   Revision,
-  Row,
+  RevisionRow,
   RowScan,
-  Version,
+  StoredVersion,
   VersionCursor,
-  VersionPlace,
-  ShowValue,
+  KeyIndexPosition,
+  BucketValueVisitor,
 } from '../../../../src/store/backend.ts';
 
-interface ModelRow extends Row {
+interface ModelRow extends RevisionRow {
   readonly keyText: string;
   dead: boolean;
   readonly position: number;
@@ -94,17 +94,17 @@ export class ModelBackend implements Backend {
 
   /** Knows nothing of how often a key was written, so that each put asks its row: the real engine must say the same. */
   latest(key: Uint8Array): NewestVersion | undefined {
-    const newest = this.#byText.get(latin1(key))?.versions.at(-1);
+    const newest = this.#byText.get(bytesToLatin1(key))?.versions.at(-1);
     return newest === undefined ? undefined : { ...newest, version: 0, createRevision: 0 };
   }
 
-  visible(key: Uint8Array, rev: number): Version | undefined {
-    const entry = this.#byText.get(latin1(key));
+  visible(key: Uint8Array, rev: number): StoredVersion | undefined {
+    const entry = this.#byText.get(bytesToLatin1(key));
     return entry === undefined ? undefined : visibleOf(entry, rev);
   }
 
-  versionsUpTo(rev: number, place: VersionPlace | undefined, max: number, found: KeyVersion[]): VersionPlace | undefined {
-    const from = place === undefined ? '' : latin1(place.key);
+  versionsUpTo(rev: number, place: KeyIndexPosition | undefined, max: number, found: KeyVersion[]): KeyIndexPosition | undefined {
+    const from = place === undefined ? '' : bytesToLatin1(place.key);
     const isPassed = (v: ModelRow): boolean => place !== undefined && v.keyText === from && (v.main - place.main || v.sub - place.sub) > 0;
     let left = max;
     for (const { key, versions } of this.#keys.slice(this.#lowerBound(from)))
@@ -116,14 +116,14 @@ export class ModelBackend implements Backend {
   }
 
   /** With `pauses`, it pauses at every third key that is not visible. */
-  cursor(range: KeyRange, rev: number, { pauses = false }: CursorOptions = {}): VersionCursor {
-    const start = latin1(range.key);
-    const end = range.end === undefined ? start + '\0' : latin1(range.end);
+  cursor(range: KeyRange, rev: number, { pauses = false }: VersionCursorOptions = {}): VersionCursor {
+    const start = bytesToLatin1(range.key);
+    const end = range.end === undefined ? start + '\0' : bytesToLatin1(range.end);
     const unbounded = range.end !== undefined && end === '';
     const state = { at: start, done: false, index: -1, generation: -1, passed: 0, isPaused: false };
     const backend = this;
     let current: ModelKey | undefined;
-    let version: Version | undefined;
+    let version: StoredVersion | undefined;
     const step = (): ModelKey | undefined => {
       if (state.generation !== backend.#generation) {
         state.generation = backend.#generation;
@@ -139,7 +139,7 @@ export class ModelBackend implements Backend {
     return {
       fill(list: VersionList, max: number): void {
         list.count = 0;
-        while (list.count < Math.min(max, versionsAtOnce) && this.next()) {
+        while (list.count < Math.min(max, versionBatchMax) && this.next()) {
           const { main, sub, position } = this.version;
           list.add(main, sub, position, (backend.#rows[position] as ModelRow).value.length);
         }
@@ -148,7 +148,7 @@ export class ModelBackend implements Backend {
         return state.isPaused;
       },
       get pausedAt(): Uint8Array | undefined {
-        return state.isPaused ? fromLatin1(state.at) : undefined;
+        return state.isPaused ? latin1ToBytes(state.at) : undefined;
       },
       next(): boolean {
         for (state.isPaused = false; ;) {
@@ -172,7 +172,7 @@ export class ModelBackend implements Backend {
         invariant(current !== undefined, 'the cursor stands on a key');
         return current.key;
       },
-      get version(): Version {
+      get version(): StoredVersion {
         invariant(version !== undefined, 'the cursor stands on a key');
         return version;
       },
@@ -183,8 +183,8 @@ export class ModelBackend implements Backend {
     if (range.end === undefined) return this.visible(range.key, Infinity) === undefined ? 0 : 1;
     if (range.key.length <= 1 && (range.key[0] ?? 0) === 0 && range.end.length === 0) return this.#live;
     let n = 0;
-    const end = latin1(range.end);
-    for (let i = this.#lowerBound(latin1(range.key)); i < this.#keys.length; i++) {
+    const end = bytesToLatin1(range.end);
+    for (let i = this.#lowerBound(bytesToLatin1(range.key)); i < this.#keys.length; i++) {
       const entry = this.#keys[i];
       if (entry === undefined || (end !== '' && entry.text >= end)) break;
       if (entry.versions.at(-1)?.tombstone === false) n++;
@@ -192,7 +192,7 @@ export class ModelBackend implements Backend {
     return n;
   }
 
-  gather(list: VersionList, from: number, into: RowGather, bytesMax: number): number {
+  gather(list: VersionList, from: number, into: RangeRowCollector, bytesMax: number): number {
     const mark = into.bytes + bytesMax;
     let i = from;
     for (; i < list.count && into.bytes <= mark; i++) {
@@ -203,10 +203,10 @@ export class ModelBackend implements Backend {
   }
   measure(list: VersionList, from: number): number {
     let sum = 0;
-    for (let i = from; i < list.count; i++) sum += framedBytes(list.size[i] as number);
+    for (let i = from; i < list.count; i++) sum += framedRowBytes(list.size[i] as number);
     return sum;
   }
-  read(version: Version): Uint8Array {
+  read(version: StoredVersion): Uint8Array {
     this.reads++;
     const row = this.#rows[version.position];
     invariant(row !== undefined && !row.dead && row.main === version.main && row.sub === version.sub, 'a version read is alive', {
@@ -225,9 +225,9 @@ export class ModelBackend implements Backend {
   }): void {
     const last = this.#rows.at(-1);
     invariant(last === undefined || last.main < row.main || (last.main === row.main && last.sub < row.sub), 'revisions go up', { row });
-    const text = latin1(row.key);
+    const text = bytesToLatin1(row.key);
     this.#log((b) => {
-      b.append({ ...row, key: fromLatin1(text) });
+      b.append({ ...row, key: latin1ToBytes(text) });
     });
     let entry = this.#byText.get(text);
     if (entry === undefined) {
@@ -254,13 +254,13 @@ export class ModelBackend implements Backend {
   }
 
   leaseKeys(lease: bigint, max?: number, from: Uint8Array = new Uint8Array(0)): Uint8Array[] {
-    const first = latin1(from);
+    const first = bytesToLatin1(from);
     const keys = [...(this.#leases.get(lease) ?? [])].filter((key) => key >= first);
-    return keys.sort().slice(0, max).map(fromLatin1);
+    return keys.sort().slice(0, max).map(latin1ToBytes);
   }
 
   leaseOf(key: Uint8Array): bigint {
-    return this.#byText.get(latin1(key))?.lease ?? 0n;
+    return this.#byText.get(bytesToLatin1(key))?.lease ?? 0n;
   }
 
   scan(from: number, to: number): RowScan {
@@ -282,10 +282,10 @@ export class ModelBackend implements Backend {
   }
 
   kill(key: Uint8Array, revision: Revision): void {
-    const text = latin1(key);
+    const text = bytesToLatin1(key);
     const { main, sub } = revision;
     this.#log((b) => {
-      b.kill(fromLatin1(text), { main, sub });
+      b.kill(latin1ToBytes(text), { main, sub });
     });
     const entry = this.#byText.get(text);
     invariant(entry !== undefined, 'a killed key is known', { text, main, sub });
@@ -302,33 +302,33 @@ export class ModelBackend implements Backend {
   }
 
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined {
-    return this.#buckets.get(bucket)?.get(latin1(key));
+    return this.#buckets.get(bucket)?.get(bytesToLatin1(key));
   }
 
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     const entries = this.#buckets.get(bucket) ?? new Map<string, Uint8Array>();
-    const text = latin1(key);
+    const text = bytesToLatin1(key);
     this.#log((b) => {
-      b.put(bucket, fromLatin1(text), value);
+      b.put(bucket, latin1ToBytes(text), value);
     });
     this.#buckets.set(bucket, entries.set(text, value));
   }
 
   delete(bucket: BucketName, key: Uint8Array): void {
-    const text = latin1(key);
+    const text = bytesToLatin1(key);
     this.#log((b) => {
-      b.delete(bucket, fromLatin1(text));
+      b.delete(bucket, latin1ToBytes(text));
     });
     this.#buckets.get(bucket)?.delete(text);
   }
 
-  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: ShowValue): Uint8Array | undefined {
+  eachValue(bucket: Exclude<BucketName, 'meta'>, from: Uint8Array, max: number, show: BucketValueVisitor): Uint8Array | undefined {
     const all = this.entries(bucket).filter(([key]) => compareBytes(key, from) >= 0);
     for (const [, value] of all.slice(0, max)) show(value, 0, value.length);
     return all[max]?.[0];
   }
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
-    const all = [...(this.#buckets.get(bucket) ?? [])].map(([k, v]): [Uint8Array, Uint8Array] => [fromLatin1(k), v]);
+    const all = [...(this.#buckets.get(bucket) ?? [])].map(([k, v]): [Uint8Array, Uint8Array] => [latin1ToBytes(k), v]);
     return all.sort(([a], [b]) => compareBytes(a, b));
   }
 
@@ -405,7 +405,7 @@ export class ModelBackend implements Backend {
       return b;
     };
     const meta = [...(buckets.get('meta') ?? [])];
-    meta.push([utf8('consistent_index'), number(consistentIndex)], [utf8('term'), number(consistentTerm)]);
+    meta.push([utf8Bytes('consistent_index'), number(consistentIndex)], [utf8Bytes('term'), number(consistentTerm)]);
     buckets.set(
       'meta',
       meta.sort(([a], [b]) => compareBytes(a, b)),
@@ -473,6 +473,6 @@ function visibleOf(entry: ModelKey, rev: number): ModelRow | undefined {
   return undefined;
 }
 
-function listed(list: VersionList, i: number): Version {
+function listed(list: VersionList, i: number): StoredVersion {
   return { main: list.main[i] as number, sub: list.sub[i] as number, tombstone: false, position: list.position[i] as number };
 }

@@ -1,14 +1,14 @@
 // Counts put together from kept neighbours equal counts made by walking.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { CountCache, countCacheGroupsMax } from '../../../../src/server/mvcc/count-cache.ts';
+import { RangeCountCache, countCacheGroupsMax } from '../../../../src/server/mvcc/count-cache.ts';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { UnreadRows } from '../../../../src/server/mvcc/unread-rows.ts';
+import { LazyRangeRows } from '../../../../src/server/mvcc/unread-rows.ts';
 import { RangeScan } from '../../../../src/server/mvcc/range-scan.ts';
-import { ReaderPins } from '../../../../src/server/mvcc/reader-pins.ts';
-import { SliceBudget } from '../../../../src/server/mvcc/slices.ts';
-import type { RowGather } from '../../../../src/store/row-gather.ts';
+import { ReadRevisionPins } from '../../../../src/server/mvcc/reader-pins.ts';
+import { TimeSliceBudget } from '../../../../src/server/mvcc/slices.ts';
+import type { RangeRowCollector } from '../../../../src/store/row-gather.ts';
 import { bytes, decodeKv, Harness, keyRange } from './harness.ts';
 import { ListModel } from './list-model.ts';
 
@@ -30,7 +30,7 @@ test.each([1, 2, 3])('seed %d', (seed) => {
     }
     model.end();
   }
-  const counts = new CountCache(1);
+  const counts = new RangeCountCache(1);
   let compacted = 1;
   const ends = ['', 'k2', 'k250', 'l'];
   for (let i = 0; i < 2000; i++) {
@@ -57,7 +57,7 @@ test.each([1, 2, 3])('seed %d', (seed) => {
       total: current && limit > 0 ? h.backend.countLatest(keyRange(key, end)) : undefined,
     });
     h.clock.msPerRead = pick(2);
-    while (!scan.advance(new SliceBudget(h.clock, h.clock.mono()))) h.clock.msPerRead = pick(2);
+    while (!scan.advance(new TimeSliceBudget(h.clock, h.clock.mono()))) h.clock.msPerRead = pick(2);
     const expected = model.at(rev, key, end);
     expect(scan.count).toBe(expected.length);
     const kvs =
@@ -69,12 +69,12 @@ test.each([1, 2, 3])('seed %d', (seed) => {
 });
 
 /** What was gathered, and read behind it of what was only measured. */
-function gatheredRows(h: Harness, gathered: RowGather, rest: RangeScan['unread'], range: { end: Uint8Array; rev: number }): Uint8Array[] {
+function gatheredRows(h: Harness, gathered: RangeRowCollector, rest: RangeScan['unread'], range: { end: Uint8Array; rev: number }): Uint8Array[] {
   const parts = gathered.take();
   if (rest !== undefined && rest.measured.rows > 0) {
-    const pins = new ReaderPins();
+    const pins = new ReadRevisionPins();
     const { from: key, measured } = rest;
-    const reader = new UnreadRows({
+    const reader = new LazyRangeRows({
       backend: h.backend,
       clock: h.clock,
       pins,
@@ -102,7 +102,7 @@ function gatheredRows(h: Harness, gathered: RowGather, rest: RangeScan['unread']
 }
 
 test('few pagers are remembered, the one unused longest goes first', () => {
-  const counts = new CountCache(1);
+  const counts = new RangeCountCache(1);
   for (let rev = 1; rev <= countCacheGroupsMax + 1; rev++) {
     counts.put(rev, bytes('a'), bytes('z'), 5);
     counts.put(1, bytes(`a${String(rev)}`), bytes('z'), 5);

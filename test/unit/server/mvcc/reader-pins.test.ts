@@ -1,9 +1,9 @@
 // Compactions wait for the readers below them, and for no others.
 import { expect, it } from 'vitest';
-import { ReaderPins } from '../../../../src/server/mvcc/reader-pins.ts';
+import { ReadRevisionPins } from '../../../../src/server/mvcc/reader-pins.ts';
 
 it('a compaction goes on when the last reader below it is done', () => {
-  const pins = new ReaderPins();
+  const pins = new ReadRevisionPins();
   const [three, five, seven] = [3, 5, 7].map((rev) => pins.pin(rev));
   const ready: number[] = [];
   const wait = (rev: number): void => pins.whenNoneBelow(rev, () => void ready.push(rev));
@@ -20,7 +20,7 @@ it('a compaction goes on when the last reader below it is done', () => {
 });
 
 it('a reader is told once that it is awaited, and may end there and then', () => {
-  const pins = new ReaderPins();
+  const pins = new ReadRevisionPins();
   const [first, second] = [pins.pin(1), pins.pin(2)];
   const told: string[] = [];
   first.onAwaited = () => {
@@ -38,7 +38,7 @@ it('a reader is told once that it is awaited, and may end there and then', () =>
 });
 
 it('nobody waits any more once the content was replaced', () => {
-  const pins = new ReaderPins();
+  const pins = new ReadRevisionPins();
   const old = pins.pin(1);
   pins.whenNoneBelow(2, () => expect.unreachable());
   pins.clear();

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { RowsByKey } from '../../../../src/server/mvcc/rows-by-key.ts';
+import { CompactionRowSorter } from '../../../../src/server/mvcc/rows-by-key.ts';
 
-const row = (key: string, main: number, sub = 0) => ({ main, sub, tombstone: false, value: KeyValue.encode({ key: utf8(key) }) });
+const row = (key: string, main: number, sub = 0) => ({ main, sub, tombstone: false, value: KeyValue.encode({ key: utf8Bytes(key) }) });
 
 it('rows come back in the order of keys, and those of one key in the order of revisions', () => {
   const random = new SeededRandom(1);
-  const rows = new RowsByKey();
+  const rows = new CompactionRowSorter();
   const wanted: string[] = [];
   for (let main = 1; main <= 5000; main++) {
     const key = `k${String(random.u32() % 900)}`;
@@ -24,7 +24,7 @@ it('rows come back in the order of keys, and those of one key in the order of re
 });
 
 it('are full at 131,072 rows or 8 MiB of keys, until some are taken', () => {
-  const [many, long] = [new RowsByKey(), new RowsByKey()];
+  const [many, long] = [new CompactionRowSorter(), new CompactionRowSorter()];
   for (let main = 1; main < 131_072; main++) many.add(row('k', main));
   for (let main = 1; main < 8; main++) long.add(row('k'.repeat(1 << 20), main));
   expect([many.isFull, long.isFull]).toEqual([false, false]);

@@ -1,12 +1,12 @@
 // Long work leaves the loop to others every two milliseconds, and looks at the clock only now and then.
 import { describe, expect, it } from 'vitest';
-import { runSliced, SliceBudget } from '../../../../src/server/mvcc/slices.ts';
+import { runInTimeSlices, TimeSliceBudget } from '../../../../src/server/mvcc/slices.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 describe('a slice', () => {
   /** Rows of this size until the slice is over. */
   const rowsOf = (bytes: number, until = 0): number => {
-    const budget = new SliceBudget(new FakeClock({ startMs: 1000 }), until);
+    const budget = new TimeSliceBudget(new FakeClock({ startMs: 1000 }), until);
     for (let rows = 1; ; rows++) if (rows > 1000 || budget.spend(bytes)) return rows;
   };
 
@@ -23,9 +23,9 @@ describe('a slice', () => {
     const clock = new FakeClock({ startMs: 1000 });
     const now = clock.mono();
     expect(rowsOf(0, Infinity)).toBeGreaterThan(1000);
-    expect([new SliceBudget(clock, now + 1).isSpent(), new SliceBudget(clock, now).isSpent()]).toEqual([false, true]);
+    expect([new TimeSliceBudget(clock, now + 1).isSpent(), new TimeSliceBudget(clock, now).isSpent()]).toEqual([false, true]);
     // The next look comes as many rows later.
-    const budget = new SliceBudget(clock, now);
+    const budget = new TimeSliceBudget(clock, now);
     const looks = Array.from({ length: 96 }, () => budget.spend(0)).flatMap((over, i) => (over ? [i + 1] : []));
     expect(looks).toEqual([32, 64, 96]);
   });
@@ -34,7 +34,7 @@ describe('a slice', () => {
 it('the first slice runs at once, each further one in a turn of its own, for two milliseconds', () => {
   const clock = new FakeClock({ startMs: 1000 });
   const given: number[] = [];
-  runSliced(clock, { slice: (until) => (given.push(until - clock.mono()), given.length === 3) });
+  runInTimeSlices(clock, { slice: (until) => (given.push(until - clock.mono()), given.length === 3) });
   expect([given, clock.deferredCount]).toEqual([[2], 1]);
   clock.turn();
   expect([given, clock.deferredCount]).toEqual([[2, 2], 1]);

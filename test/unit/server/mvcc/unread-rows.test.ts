@@ -1,31 +1,31 @@
 // A long answer whose rows are read while it is sent: nothing is missing, and a compaction waits for the reader and tells it so.
 import { describe, expect, test } from 'vitest';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
-import { latin1 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import type { RangeResult } from '../../../../src/server/mvcc/types.ts';
-import type { UnreadRows } from '../../../../src/server/mvcc/unread-rows.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import type { LazyRangeRows } from '../../../../src/server/mvcc/unread-rows.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { everything, Harness, query } from './harness.ts';
 
 const keys = 400;
 /** Rows of 5 kB: the first 256 are more than a megabyte and are gathered, the others are left. */
 const value = 'v'.repeat(5000);
 
-function filled(damaged?: (error: CorruptError) => undefined): Harness {
+function filled(damaged?: (error: StoreCorruptError) => undefined): Harness {
   const h = new Harness(damaged === undefined ? {} : { damaged });
   for (let i = 0; i < keys; i++) h.put(`k${String(i).padStart(3, '0')}`, value);
   return h;
 }
 
-function ask(h: Harness, more: object = {}): RangeResult & { readonly unread: UnreadRows } {
+function ask(h: Harness, more: object = {}): RangeResult & { readonly unread: LazyRangeRows } {
   let result: RangeResult | undefined;
   h.store.rangeSliced({ ...query(everything), gather: true, ...more }, { cancelled: false }, (_, r) => (result = r));
   h.clock.drain();
   expect(result?.unread).toBeDefined();
-  return result as RangeResult & { readonly unread: UnreadRows };
+  return result as RangeResult & { readonly unread: LazyRangeRows };
 }
 /** All that is left, a look at the clock at a time. */
-function rest(h: Harness, unread: UnreadRows): Uint8Array[] {
+function rest(h: Harness, unread: LazyRangeRows): Uint8Array[] {
   const parts: Uint8Array[] = [];
   for (let calls = 0; !unread.finished; calls++) {
     expect(calls).toBeLessThan(keys);
@@ -33,7 +33,7 @@ function rest(h: Harness, unread: UnreadRows): Uint8Array[] {
   }
   return parts;
 }
-const keysIn = (parts: readonly Uint8Array[]): string[] => RangeResponse.decode(Buffer.concat(parts)).kvs.map((kv) => latin1(kv.key));
+const keysIn = (parts: readonly Uint8Array[]): string[] => RangeResponse.decode(Buffer.concat(parts)).kvs.map((kv) => bytesToLatin1(kv.key));
 
 test('what was gathered and what is read later are the whole answer', () => {
   const h = filled();
@@ -97,12 +97,12 @@ describe('a compaction', () => {
 });
 
 test('content that was replaced, or a damaged row, ends the reading', () => {
-  const told: CorruptError[] = [];
+  const told: StoreCorruptError[] = [];
   const h = filled((error) => void told.push(error));
   const { unread } = ask(h);
   const { read } = h.backend;
   h.backend.read = () => {
-    throw new CorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
+    throw new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   };
   expect([unread.read(Infinity), told.length]).toEqual([undefined, 1]);
   unread.close();

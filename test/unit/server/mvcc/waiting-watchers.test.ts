@@ -1,20 +1,20 @@
 // Held against a plain list under random entering, leaving and taking.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { bucketRevs, WaitingWatchers } from '../../../../src/server/mvcc/waiting-watchers.ts';
+import { watcherBucketRevisions, UnsyncedWatcherQueue } from '../../../../src/server/mvcc/waiting-watchers.ts';
 import type { Watcher } from '../../../../src/server/mvcc/watcher.ts';
 
-const bucketOf = (w: Watcher): number => Math.floor(w.nextRev / bucketRevs);
+const bucketOf = (w: Watcher): number => Math.floor(w.nextRev / watcherBucketRevisions);
 
 test.each([1, 2, 3])('seed %d', (seed) => {
   const random = new SeededRandom(seed);
   const pick = (n: number): number => random.u32() % n;
-  const waiting = new WaitingWatchers();
+  const waiting = new UnsyncedWatcherQueue();
   const model = new Set<Watcher>();
   for (let i = 0; i < 5000; i++) {
     const step = pick(5);
     if (step < 3) {
-      const w = { nextRev: pick(40 * bucketRevs), waitingAt: -1 } as Watcher;
+      const w = { nextRev: pick(40 * watcherBucketRevisions), waitingAt: -1 } as Watcher;
       waiting.add(w);
       model.add(w);
     } else if (model.size > 0) {

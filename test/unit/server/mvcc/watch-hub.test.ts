@@ -1,7 +1,7 @@
 // Revisions that are written, or told of, in several turns, and what a receiver does while it is told.
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { untoldBytesMax, untoldChangesMax } from '../../../../src/server/mvcc/announcer.ts';
-import { victimRetryMs, waitingProgressMax } from '../../../../src/server/mvcc/watch-hub.ts';
+import { pendingWatchBytesMax, pendingWatchChangesMax } from '../../../../src/server/mvcc/announcer.ts';
+import { victimRetryMs, pendingProgressRequestsMax } from '../../../../src/server/mvcc/watch-hub.ts';
 import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
 import { bytes, eventText, everything, Harness, keyRange, watchOptions } from './harness.ts';
 
@@ -174,8 +174,8 @@ describe('more watchers of a key than one turn can tell', () => {
   });
 
   test.each([
-    ['changes', untoldChangesMax, 'v'],
-    ['bytes', 4, 'v'.repeat(untoldBytesMax / 4)],
+    ['changes', pendingWatchChangesMax, 'v'],
+    ['bytes', 4, 'v'.repeat(pendingWatchBytesMax / 4)],
   ])('make writers wait when too many %s wait for them', (_, puts, value) => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
@@ -253,13 +253,13 @@ describe('more watchers of a key than one turn can tell', () => {
     watch(other, {}, keyRange('other'));
     put('1', 10);
     const progress = new Set([other.progressRev]);
-    for (let i = 0; i < untoldChangesMax; i++) h.put('k', 'v');
+    for (let i = 0; i < pendingWatchChangesMax; i++) h.put('k', 'v');
     expect(h.store.watchers.mustWait).toBe(true);
     h.clock.msPerRead = 1;
     while (h.clock.turn()) progress.add(other.progressRev);
     expect(h.store.watchers.mustWait).toBe(false);
     // Progress follows round by round.
-    expect([...progress]).toEqual([1, 2, untoldChangesMax + 2]);
+    expect([...progress]).toEqual([1, 2, pendingWatchChangesMax + 2]);
   });
 
   test('leave the loop to others, and get progress that includes the change only if they have it', () => {
@@ -297,7 +297,7 @@ describe('more watchers of a key than one turn can tell', () => {
     put('1', 10);
     h.put('k', '2');
     const answers: number[] = [];
-    h.store.watchers.askProgress(other, (rev) => answers.push(rev));
+    h.store.watchers.requestStreamProgress(other, (rev) => answers.push(rev));
     expect([answers, other.progressRev, h.store.watchers.toldRev]).toEqual([[3], 3, 1]);
     h.put('b', '3');
     h.clock.settle();
@@ -309,7 +309,7 @@ describe('more watchers of a key than one turn can tell', () => {
     for (let i = 0; i < 200; i++) watch(stream);
     watch(closed);
     const answers: [rev: number, events: number | undefined][] = [];
-    const ask = (of: WatchStream): void => h.store.watchers.askProgress(of, (rev) => answers.push([rev, got.get('a199')?.length]));
+    const ask = (of: WatchStream): void => h.store.watchers.requestStreamProgress(of, (rev) => answers.push([rev, got.get('a199')?.length]));
     put('1', 10);
     ask(stream);
     h.put('k', '2');
@@ -318,7 +318,7 @@ describe('more watchers of a key than one turn can tell', () => {
     for (let i = 0; i < 100; i++) ask(stream);
     expect(answers).toEqual([]);
     h.clock.settle();
-    expect(answers).toEqual([[2, 1], ...new Array<number[]>(waitingProgressMax - 1).fill([3, 2])]);
+    expect(answers).toEqual([[2, 1], ...new Array<number[]>(pendingProgressRequestsMax - 1).fill([3, 2])]);
   });
 
   test('get the answer to a progress request although a watcher is added after a later write', () => {
@@ -326,7 +326,7 @@ describe('more watchers of a key than one turn can tell', () => {
     for (let i = 0; i < 200; i++) watch(stream);
     const answers: [rev: number, events: number | undefined][] = [];
     put('1', 10);
-    h.store.watchers.askProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
+    h.store.watchers.requestStreamProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
     h.put('k', '2');
     watch(stream);
     h.clock.settle();
@@ -338,8 +338,8 @@ describe('more watchers of a key than one turn can tell', () => {
     for (let i = 0; i < 200; i++) watch(stream);
     const answers: [rev: number, events: number | undefined][] = [];
     put('1', 10);
-    h.put('k', 'v'.repeat(untoldBytesMax));
-    h.store.watchers.askProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
+    h.put('k', 'v'.repeat(pendingWatchBytesMax));
+    h.store.watchers.requestStreamProgress(stream, (rev) => answers.push([rev, got.get('a199')?.length]));
     h.put('k', '3');
     h.clock.settle();
     expect(answers).toEqual([[4, 3]]);

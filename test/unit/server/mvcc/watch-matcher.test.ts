@@ -1,13 +1,13 @@
 // Matching equals a look at every watcher, while watchers come and go; and stays fast with many.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { WatchMatcher, type Watched } from '../../../../src/server/mvcc/watch-matcher.ts';
+import { WatchMatcher, type WatchedKeyRange } from '../../../../src/server/mvcc/watch-matcher.ts';
 
-interface Item extends Watched {
+interface Item extends WatchedKeyRange {
   readonly n: number;
 }
 
-function watches(item: Watched, key: string): boolean {
+function watches(item: WatchedKeyRange, key: string): boolean {
   if (item.single) return item.keyText === key;
   return key >= item.keyText && (item.endText === '' || key < item.endText);
 }

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { WatchDelivery, WatchOptions } from '../../../../src/server/mvcc/types.ts';
 import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
 import type { KeyRange } from '../../../../src/store/backend.ts';
-import { revisionsPerBatchMax, watchersPerPassMax } from '../../../../src/server/mvcc/catch-up.ts';
-import type { Store } from '../../../../src/server/mvcc/store.ts';
+import { watchBatchRevisionsMax, catchUpWatchersPerPassMax } from '../../../../src/server/mvcc/catch-up.ts';
+import type { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import { bytes, eventText, everything, Harness, keyRange, prefix, watchOptions } from './harness.ts';
 
 /** A stream whose receiver takes everything while `open`, and what it took, by watcher. */
@@ -13,7 +13,7 @@ class Receiver {
   open = true;
   refused = 0;
 
-  constructor(store: Store) {
+  constructor(store: WatchableStore) {
     this.stream = store.watchers.open((d) => {
       if (!this.open) {
         this.refused++;
@@ -262,7 +262,7 @@ describe('watchers of the past', () => {
 
   test('a long history comes in batches of whole revisions', () => {
     const { h, r } = setUp();
-    const revisions = 2 * revisionsPerBatchMax + 100;
+    const revisions = 2 * watchBatchRevisionsMax + 100;
     for (let i = 0; i < revisions; i++) {
       h.txn((t) => {
         t.put(bytes('a'), bytes(String(i)), 0n);
@@ -271,14 +271,14 @@ describe('watchers of the past', () => {
     }
     r.watch(everything, { startRev: 1 });
     h.clock.drain();
-    expect(r.deliveries.map((d) => d.events.length)).toEqual([2 * revisionsPerBatchMax, 2 * revisionsPerBatchMax, 200]);
+    expect(r.deliveries.map((d) => d.events.length)).toEqual([2 * watchBatchRevisionsMax, 2 * watchBatchRevisionsMax, 200]);
     expect(r.events(0)).toHaveLength(2 * revisions);
   });
 
   test('many share passes', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 500; i++) h.put(`k${String(i % 100)}`, String(i));
-    const watchers = 3 * watchersPerPassMax;
+    const watchers = 3 * catchUpWatchersPerPassMax;
     for (let i = 0; i < watchers; i++) r.watch(keyRange(`k${String(i % 100)}`), { startRev: 2 });
     h.backend.scanned = 0;
     h.clock.drain();
@@ -302,7 +302,7 @@ describe('watchers of the past', () => {
         blocked = value;
       },
     });
-    const watchers = 40 * watchersPerPassMax;
+    const watchers = 40 * catchUpWatchersPerPassMax;
     for (let i = 0; i < watchers; i++) r.watch(keyRange('a'), { startRev: 2 });
     h.clock.drain();
     expect(r.deliveries).toHaveLength(watchers);

@@ -2,11 +2,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DeleteRangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Lock, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
-import type { Codec, Init } from '../../../../src/api/proto-io.ts';
+import type { ProtoCodec, MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { AuditLog } from '../../../../src/server/observe/audit-log.ts';
-import { type HandledCall, type MethodObserver, silentObserver } from '../../../../src/wire/observer.ts';
+import { type CompletedCallInfo, type MethodObserver, noopCallObserver } from '../../../../src/wire/observer.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
@@ -24,25 +24,25 @@ const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false }
 function ended<Req, Res>(
   log: AuditLog,
   method: MethodDef<Req, Res>,
-  request: Init<Req>,
-  more: Partial<HandledCall> & { readonly revision?: number; readonly code?: Code } = {},
+  request: MessageInit<Req>,
+  more: Partial<CompletedCallInfo> & { readonly revision?: number; readonly code?: Code } = {},
 ): Entry | undefined {
   lines = [];
   const { revision, code = Code.OK, ...rest } = more;
-  const requestBytes = (method.request as Codec<Req>).encode(request);
+  const requestBytes = (method.request as ProtoCodec<Req>).encode(request);
   const answer =
-    revision === undefined ? undefined : [(method.response as Codec<Res>).encode({ header: { revision } } as unknown as Init<Res>)];
+    revision === undefined ? undefined : [(method.response as ProtoCodec<Res>).encode({ header: { revision } } as unknown as MessageInit<Res>)];
   const call = { method, peer, request: method.request.decode(requestBytes), requestBytes, answer, user: 'alice', ...rest };
   log
-    .over(silentObserver)
+    .over(noopCallObserver)
     .method(method as unknown as MethodDef)
-    .handled(call as unknown as HandledCall, code, 1);
+    .handled(call as unknown as CompletedCallInfo, code, 1);
   expect(lines.length).toBeLessThan(2);
   return entries()[0];
 }
 
 it('a line says who did what from where, when, and what came of it', () => {
-  expect(ended(audit(), KV.put, { key: utf8('a'), value: utf8('secret'), lease: 31n }, { revision: 42 })).toEqual({
+  expect(ended(audit(), KV.put, { key: utf8Bytes('a'), value: utf8Bytes('secret'), lease: 31n }, { revision: 42 })).toEqual({
     ts: '2026-01-02T03:04:05.000000Z',
     user: 'alice',
     address: '10.0.0.1:5',
@@ -58,7 +58,7 @@ it('a line says who did what from where, when, and what came of it', () => {
 
 it('a caller without a user is known by its certificate, by JSON too', () => {
   const certified = { ...peer, commonName: 'apiserver' };
-  const put = (more: Partial<HandledCall>): Entry | undefined => ended(audit(), KV.put, { key: utf8('a') }, more);
+  const put = (more: Partial<CompletedCallInfo>): Entry | undefined => ended(audit(), KV.put, { key: utf8Bytes('a') }, more);
   expect(put({ peer: certified, user: undefined })).toMatchObject({ certificate: 'apiserver', address: '10.0.0.1:5' });
   expect(put({ peer: { ...peer, viaGateway: true, holder: 'apiserver' }, user: undefined })).toMatchObject({ certificate: 'apiserver' });
   expect(put({ peer: certified, user: 'alice' })).toMatchObject({ user: 'alice', certificate: 'apiserver' });
@@ -71,7 +71,7 @@ it('a caller without a user is known by its certificate, by JSON too', () => {
 
 it('a client behind a proxy is named as the proxy says', () => {
   const metadata = new Map([['x-forwarded-for', ['10.0.0.9, 10.0.0.8:77']]]);
-  expect(ended(audit(), KV.put, { key: utf8('a') }, { metadata })).toMatchObject({
+  expect(ended(audit(), KV.put, { key: utf8Bytes('a') }, { metadata })).toMatchObject({
     address: '10.0.0.1:5',
     'forwarded-for': '10.0.0.9, 10.0.0.8:77',
   });
@@ -79,7 +79,7 @@ it('a client behind a proxy is named as the proxy says', () => {
 
 it('a call that failed has its reason; one that its caller gave up is canceled', () => {
   const failure = { code: Code.PermissionDenied, message: 'etcdserver: permission denied' };
-  expect(ended(audit(), KV.range, { key: utf8('a') }, { code: failure.code, failure })).toMatchObject({ outcome: failure.message });
+  expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, { code: failure.code, failure })).toMatchObject({ outcome: failure.message });
   const canceled = ended(audit(), KV.range, {}, { code: Code.Canceled, request: undefined });
   expect(canceled).toMatchObject({ call: 'KV/Range', outcome: 'canceled' });
   expect(canceled).not.toHaveProperty('keys');
@@ -87,7 +87,7 @@ it('a call that failed has its reason; one that its caller gave up is canceled',
 });
 
 it('a put that keeps the lease of its key does not look like one that ends it', () => {
-  const requestPut = { key: utf8('a'), ignoreLease: true };
+  const requestPut = { key: utf8Bytes('a'), ignoreLease: true };
   expect(ended(audit(), KV.put, requestPut)).toMatchObject({ lease: 'kept' });
   const answer = [TxnResponse.encode({ succeeded: true, responses: [{ responsePut: {} }] })];
   expect(ended(audit(), KV.txn, { success: [{ requestPut }] }, { answer })).toMatchObject({ written: [{ key: 'a', lease: 'kept' }] });
@@ -104,7 +104,7 @@ it('ids are hexadecimal, names are as they are, and passwords are left out', () 
 });
 
 it('the answer’s revision is in its header, whatever else the answer is', () => {
-  const revisionOf = (answer: Uint8Array[]): unknown => ended(audit(), KV.put, { key: utf8('a') }, { answer })?.['at-revision'];
+  const revisionOf = (answer: Uint8Array[]): unknown => ended(audit(), KV.put, { key: utf8Bytes('a') }, { answer })?.['at-revision'];
   const header = [0x0a, 2, 0x18, 7];
   for (const rest of [[], [0x12, 3, 0x0a, 1, 0x61]]) expect(revisionOf([Uint8Array.from([...header, ...rest])])).toBe(7);
   // A store that nobody has written to stands at 1.
@@ -115,13 +115,13 @@ it('the answer’s revision is in its header, whatever else the answer is', () =
 });
 
 describe('keys', () => {
-  const put = (key: string): object => ({ requestPut: { key: utf8(key) } });
+  const put = (key: string): object => ({ requestPut: { key: utf8Bytes(key) } });
 
   it('of a transaction are those of its conditions and of both branches, also of inner ones', () => {
     const request = {
-      compare: [{ key: utf8('c') }],
-      success: [put('s'), { requestRange: { key: utf8('r'), rangeEnd: utf8('s') } }, { requestTxn: { failure: [put('inner')] } }],
-      failure: [{ requestDeleteRange: { key: utf8('d') } }, {}],
+      compare: [{ key: utf8Bytes('c') }],
+      success: [put('s'), { requestRange: { key: utf8Bytes('r'), rangeEnd: utf8Bytes('s') } }, { requestTxn: { failure: [put('inner')] } }],
+      failure: [{ requestDeleteRange: { key: utf8Bytes('d') } }, {}],
     };
     expect(ended(audit(), KV.txn, request)?.['keys']).toEqual([
       { key: 'c' },
@@ -141,7 +141,7 @@ describe('keys', () => {
   });
 
   it('of a permission are those that it is for', () => {
-    const perm = { key: utf8('a'), rangeEnd: utf8('b') };
+    const perm = { key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') };
     expect(ended(audit(), Auth.roleGrantPermission, { name: 'r', perm })).toMatchObject({
       keys: [{ key: 'a', range_end: 'b' }],
       name: 'r',
@@ -151,21 +151,21 @@ describe('keys', () => {
 
   it('that are no text are base64; of long ones a kibibyte is shown', () => {
     expect(ended(audit(), KV.put, { key: Uint8Array.of(255, 0) })?.['keys']).toEqual([{ key_base64: '/wA=' }]);
-    expect(ended(audit(), KV.put, { key: utf8('k'.repeat(1024)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024) }]);
-    expect(ended(audit(), KV.put, { key: utf8('k'.repeat(1025)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024), key_length: '1025' }]);
+    expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1024)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024) }]);
+    expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1025)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024), key_length: '1025' }]);
   });
 });
 
 describe('writes', () => {
-  const put = (key: string, lease = 0n): object => ({ requestPut: { key: utf8(key), value: utf8('secret'), lease } });
-  const remove = (key: string, rangeEnd: string): object => ({ requestDeleteRange: { key: utf8(key), rangeEnd: utf8(rangeEnd) } });
+  const put = (key: string, lease = 0n): object => ({ requestPut: { key: utf8Bytes(key), value: utf8Bytes('secret'), lease } });
+  const remove = (key: string, rangeEnd: string): object => ({ requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(rangeEnd) } });
   const deleted = (count: number): object => ({
-    responseDeleteRange: { header: {}, deleted: count, prevKvs: [{ value: utf8('secret') }] },
+    responseDeleteRange: { header: {}, deleted: count, prevKvs: [{ value: utf8Bytes('secret') }] },
   });
   const request = {
-    compare: [{ key: utf8('c') }],
+    compare: [{ key: utf8Bytes('c') }],
     success: [put('s', 31n), remove('a', 'b'), remove('x', 'y'), { requestTxn: { success: [put('no')], failure: [put('inner')] } }],
-    failure: [put('f'), { requestRange: { key: utf8('r') } }],
+    failure: [put('f'), { requestRange: { key: utf8Bytes('r') } }],
   };
 
   it('of a transaction are those of the branch that ran, also of inner ones, and deletions that found something', () => {
@@ -176,7 +176,7 @@ describe('writes', () => {
     // An answer that the handler gave as a message.
     const response = TxnResponse.decode(Buffer.concat(answer));
     expect(ended(audit(), KV.txn, request, { response })).toMatchObject({ succeeded: true, written });
-    const other = [TxnResponse.encode({ responses: [{ responsePut: {} }, { responseRange: { kvs: [{ value: utf8('secret') }] } }] })];
+    const other = [TxnResponse.encode({ responses: [{ responsePut: {} }, { responseRange: { kvs: [{ value: utf8Bytes('secret') }] } }] })];
     expect(ended(audit(), KV.txn, request, { answer: other })).toMatchObject({ succeeded: false, written: [{ key: 'f' }] });
     expect(lines.join('')).not.toContain('secret');
   });
@@ -196,7 +196,7 @@ describe('writes', () => {
 
   it('of a deletion are counted', () => {
     const answer = [DeleteRangeResponse.encode({ header: { revision: 7 } }), DeleteRangeResponse.encode({ deleted: 300, prevKvs: [{}] })];
-    expect(ended(audit(), KV.deleteRange, { key: utf8('a') }, { answer })).toMatchObject({ keys: [{ key: 'a' }], deleted: 300 });
+    expect(ended(audit(), KV.deleteRange, { key: utf8Bytes('a') }, { answer })).toMatchObject({ keys: [{ key: 'a' }], deleted: 300 });
   });
 });
 
@@ -218,7 +218,7 @@ describe('with prefixes', () => {
     ['\0', '\0', true],
     ['a', '', false],
   ])('a call for %j to %j is told of: %s', (key, end, told) => {
-    const request = { key: utf8(key), ...(end === undefined ? {} : { rangeEnd: utf8(end) }) };
+    const request = { key: utf8Bytes(key), ...(end === undefined ? {} : { rangeEnd: utf8Bytes(end) }) };
     expect(ended(audit('A/', 'app/'), KV.range, request) !== undefined).toBe(told);
   });
 
@@ -235,12 +235,12 @@ describe('a stream', () => {
   };
 
   it('is told of when it asks for keys, not at its end', () => {
-    const createRequest = { key: utf8('app/'), rangeEnd: utf8('app0') };
+    const createRequest = { key: utf8Bytes('app/'), rangeEnd: utf8Bytes('app0') };
     const entry = { call: 'Watch/Watch', user: 'alice', address: '10.0.0.1:5', keys: [{ key: 'app/', range_end: 'app0' }] };
     expect(asked(Watch.watch, { createRequest })).toMatchObject({ ...entry, outcome: 'OK' });
     expect(asked(Watch.watch, { createRequest }, 'permission denied')).toMatchObject({ ...entry, outcome: 'permission denied' });
     expect(asked(KV.rangeStream, createRequest)).toMatchObject({ call: 'KV/RangeStream' });
-    const observer: MethodObserver = silentObserver.method(Watch.watch as unknown as MethodDef);
+    const observer: MethodObserver = noopCallObserver.method(Watch.watch as unknown as MethodDef);
     expect(
       audit()
         .over({ method: () => observer })
@@ -249,18 +249,18 @@ describe('a stream', () => {
   });
 
   it('is not when it asks for other keys, or for none; nor is a call that ends soon', () => {
-    expect(asked(Watch.watch, { createRequest: { key: utf8('b') } })).toBeUndefined();
+    expect(asked(Watch.watch, { createRequest: { key: utf8Bytes('b') } })).toBeUndefined();
     expect(asked(Watch.watch, { cancelRequest: { watchId: 1 } })).toBeUndefined();
     expect(asked(Lease.leaseKeepAlive, { ID: 7n })).toBeUndefined();
-    expect(asked(KV.put, { key: utf8('app/') })).toBeUndefined();
+    expect(asked(KV.put, { key: utf8Bytes('app/') })).toBeUndefined();
   });
 });
 
 it('what a service does for a call names that call; its reads and watches have no line', () => {
   const own = { peer: { ...peer, within: Lock.lock as unknown as MethodDef } };
-  expect(ended(audit(), KV.put, { key: utf8('a') }, own)).toMatchObject({ call: 'KV/Put', within: 'Lock/Lock', address: '10.0.0.1:5' });
-  expect(ended(audit(), KV.range, { key: utf8('a') }, own)).toBeUndefined();
-  audit().asked(Watch.watch as unknown as MethodDef, own.peer, 'alice', { createRequest: { key: utf8('a') } }, undefined);
+  expect(ended(audit(), KV.put, { key: utf8Bytes('a') }, own)).toMatchObject({ call: 'KV/Put', within: 'Lock/Lock', address: '10.0.0.1:5' });
+  expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, own)).toBeUndefined();
+  audit().asked(Watch.watch as unknown as MethodDef, own.peer, 'alice', { createRequest: { key: utf8Bytes('a') } }, undefined);
   expect(lines).toEqual([]);
 });
 

@@ -4,11 +4,11 @@
  * knows when each was really written.
  */
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Clock, SinceBoot, Timer } from '../../../../src/base/clock.ts';
+import type { Clock, SystemUptime, Timer } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RevisionTimes } from '../../../../src/server/observe/revision-times.ts';
-import { TimesUpkeep, type TimesUpkeepOptions } from '../../../../src/server/observe/times-upkeep.ts';
+import { RevisionTimesSync, type RevisionTimesSyncOptions } from '../../../../src/server/observe/times-upkeep.ts';
 import { random } from '../../../support/random.ts';
 
 const epochMs = 1_700_000_000_000;
@@ -77,7 +77,7 @@ class Machine implements Clock {
   mono(): number {
     return this.#nowMs - this.asleepMs + this.#fasterMs;
   }
-  sinceBoot(): SinceBoot {
+  sinceBoot(): SystemUptime {
     return { id: `boot ${this.#boot}`, ms: this.#nowMs - this.#bootedAtMs - this.#unnoticedMs + this.#fasterMs };
   }
   after(ms: number, fn: () => void): Timer {
@@ -135,7 +135,7 @@ class Member {
   readonly machine: Machine;
   readonly disk: MemoryDisk;
   times: RevisionTimes;
-  upkeep: TimesUpkeep | undefined;
+  upkeep: RevisionTimesSync | undefined;
   revision = 1;
   committed = 1;
   isUp = false;
@@ -244,7 +244,7 @@ export class ClockWorld {
         return leader();
       },
     };
-    const transport: TimesUpkeepOptions['transport'] = {
+    const transport: RevisionTimesSyncOptions['transport'] = {
       activeSince: (id) => (member.isReached && this.#members.some((one) => one.id === id && one.isReached) ? 0 : undefined),
       revisionTimes: (id, from, done) => {
         const other = this.#members.find((one) => one.id === id);
@@ -258,7 +258,7 @@ export class ClockWorld {
         });
       },
     };
-    member.upkeep = new TimesUpkeep({ member: own as unknown as TimesUpkeepOptions['member'], transport, times });
+    member.upkeep = new RevisionTimesSync({ member: own as unknown as RevisionTimesSyncOptions['member'], transport, times });
     this.#catchUp(member);
   }
 

@@ -2,12 +2,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DeleteRangeResponse, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, Lease, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
-import type { Codec, Init } from '../../../../src/api/proto-io.ts';
+import type { ProtoCodec, MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
-import { RequestLog } from '../../../../src/server/observe/request-log.ts';
-import { type HandledCall, type MethodObserver, silentObserver } from '../../../../src/wire/observer.ts';
+import { SlowRequestLog } from '../../../../src/server/observe/request-log.ts';
+import { type CompletedCallInfo, type MethodObserver, noopCallObserver } from '../../../../src/wire/observer.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Line {
@@ -37,8 +37,8 @@ const logAt = (debugEnabled: boolean): Log => ({
 const nowMs = 10_000;
 const clock = Object.assign(new FakeClock({ startMs: 1000 }), { mono: () => nowMs, wall: () => Date.UTC(2026, 0, 2, 3, 4, 5) });
 
-function logger(options: { readonly debug?: boolean; readonly slowMs?: number; readonly slowApplyMs?: number } = {}): RequestLog {
-  return new RequestLog(silentObserver, {
+function logger(options: { readonly debug?: boolean; readonly slowMs?: number; readonly slowApplyMs?: number } = {}): SlowRequestLog {
+  return new SlowRequestLog(noopCallObserver, {
     log: logAt(options.debug ?? false),
     clock,
     slowMs: options.slowMs ?? 300,
@@ -49,20 +49,20 @@ function logger(options: { readonly debug?: boolean; readonly slowMs?: number; r
 }
 
 function ended<Req, Res>(
-  log: RequestLog,
+  log: SlowRequestLog,
   method: MethodDef<Req, Res>,
   durationMs: number,
-  request: Init<Req>,
-  answer: Init<Res> | undefined,
-  more: Partial<HandledCall> = {},
+  request: MessageInit<Req>,
+  answer: MessageInit<Res> | undefined,
+  more: Partial<CompletedCallInfo> = {},
 ): void {
-  const requestBytes = (method.request as Codec<Req>).encode(request);
-  const parts = answer === undefined ? undefined : [(method.response as Codec<Res>).encode(answer)];
+  const requestBytes = (method.request as ProtoCodec<Req>).encode(request);
+  const parts = answer === undefined ? undefined : [(method.response as ProtoCodec<Res>).encode(answer)];
   const observer = log.method(method as unknown as MethodDef);
   observer.started();
   observer.received(requestBytes.length);
   if (parts?.[0] !== undefined) observer.sent(parts[0].length);
-  const call: HandledCall = {
+  const call: CompletedCallInfo = {
     method: method as unknown as MethodDef,
     peer: { address: '10.0.0.1:5', commonName: undefined, viaGateway: false },
     request: method.request.decode(requestBytes),
@@ -86,7 +86,7 @@ beforeEach(() => {
 describe('steps', () => {
   it('of a range: agreement, reading, answer', () => {
     const more = { rows: 2000, rowsInAll: 9000, agreedMs: nowMs - 450, workedMs: nowMs - 250 };
-    ended(logger(), KV.range, 500, { key: utf8('a'), rangeEnd: utf8('bb') }, { header }, more);
+    ended(logger(), KV.range, 500, { key: utf8Bytes('a'), rangeEnd: utf8Bytes('bb') }, { header }, more);
     expect(find('trace')).toMatchObject({
       operation: 'range',
       detail: '{range_begin_size:1; range_end_size:2; response_count:2000; response_revision:42; }',
@@ -106,13 +106,13 @@ describe('steps', () => {
   });
 
   it('short ones are left out', () => {
-    ended(logger(), KV.range, 150, { key: utf8('a') }, { header }, { agreedMs: nowMs - 145, workedMs: nowMs - 140 });
+    ended(logger(), KV.range, 150, { key: utf8Bytes('a') }, { header }, { agreedMs: nowMs - 145, workedMs: nowMs - 140 });
     expect(find('trace')?.['steps']).toEqual(["'assemble the response'  (duration: 140ms)"]);
   });
 
   it('of a put: waiting for raft, applying', () => {
     applyBegan = nowMs - 60;
-    ended(logger(), KV.put, 260, { key: utf8('key'), value: utf8('value') }, { header });
+    ended(logger(), KV.put, 260, { key: utf8Bytes('key'), value: utf8Bytes('value') }, { header });
     expect(find('trace')).toMatchObject({
       operation: 'put',
       detail: '{key_size:3; req_size:12; response_revision:42; }',
@@ -124,7 +124,7 @@ describe('steps', () => {
   });
 
   it('of txns, by whether they write', () => {
-    const reads = { success: [{ requestRange: { key: utf8('k') } }] };
+    const reads = { success: [{ requestRange: { key: utf8Bytes('k') } }] };
     const answer = { header, succeeded: true, responses: [{ responseRange: { kvs: [{}] } }] };
     ended(logger(), KV.txn, 200, reads, answer, { agreedMs: nowMs - 150 });
     expect(find('trace')).toMatchObject({
@@ -135,7 +135,7 @@ describe('steps', () => {
     expect(find('apply request took too long')?.['response']).toMatch(/^responses:<range_response_count:1> size:\d+$/);
     lines = [];
     applyBegan = nowMs - 10;
-    ended(logger(), KV.txn, 400, { success: [{ requestPut: { key: utf8('k') } }] }, { header, responses: [] });
+    ended(logger(), KV.txn, 400, { success: [{ requestPut: { key: utf8Bytes('k') } }] }, { header, responses: [] });
     expect(find('trace')).toMatchObject({ steps: ["'process raft request'  (duration: 390ms)"] });
     // The branch that was taken has no operation.
     expect(find('request stats')).toMatchObject({ 'request count': 0, 'request size': 0 });
@@ -151,36 +151,36 @@ describe('steps', () => {
   });
 
   it('none of writes that failed, of deletes and of what was fast', () => {
-    ended(logger(), KV.put, 900, { key: utf8('k') }, undefined);
-    ended(logger(), KV.deleteRange, 900, { key: utf8('k') }, { header, deleted: 1 });
-    ended(logger(), KV.range, 99, { key: utf8('k') }, { header });
+    ended(logger(), KV.put, 900, { key: utf8Bytes('k') }, undefined);
+    ended(logger(), KV.deleteRange, 900, { key: utf8Bytes('k') }, { header, deleted: 1 });
+    ended(logger(), KV.range, 99, { key: utf8Bytes('k') }, { header });
     expect(find('trace')).toBeUndefined();
     expect(lines.map((l) => l.message)).toEqual(['request stats', 'request stats']);
   });
 });
 
 it('a read that failed says why', () => {
-  ended(logger(), KV.range, 500, { key: utf8('k') }, undefined, {
+  ended(logger(), KV.range, 500, { key: utf8Bytes('k') }, undefined, {
     failure: { code: Code.Unavailable, message: 'etcdserver: request timed out' },
   });
   expect(find('apply request took too long')).toMatchObject({ response: '', error: 'etcdserver: request timed out' });
   lines = [];
-  ended(logger(), KV.range, 500, { key: utf8('k') }, undefined);
+  ended(logger(), KV.range, 500, { key: utf8Bytes('k') }, undefined);
   expect(find('apply request took too long')).toMatchObject({ error: 'context deadline exceeded' });
 });
 
 it('thresholds are the flags’ own', () => {
-  ended(logger({ slowApplyMs: 5000 }), KV.range, 400, { key: utf8('k') }, { header });
+  ended(logger({ slowApplyMs: 5000 }), KV.range, 400, { key: utf8Bytes('k') }, { header });
   expect(slowReads).toBe(0);
   expect(lines.map((l) => l.message)).toEqual(['trace', 'request stats']);
   lines = [];
-  ended(logger({ slowMs: 5000, slowApplyMs: 5000 }), KV.range, 50, { key: utf8('k') }, { header });
+  ended(logger({ slowMs: 5000, slowApplyMs: 5000 }), KV.range, 50, { key: utf8Bytes('k') }, { header });
   expect(lines).toEqual([]);
 });
 
 it('at debug level every call is told, at that level', () => {
-  ended(logger({ debug: true }), KV.put, 1, { key: utf8('k') }, { header });
-  ended(logger({ debug: true }), KV.put, 1000, { key: utf8('k') }, { header });
+  ended(logger({ debug: true }), KV.put, 1, { key: utf8Bytes('k') }, { header });
+  ended(logger({ debug: true }), KV.put, 1000, { key: utf8Bytes('k') }, { header });
   expect(lines.filter((l) => l.message === 'request stats').map((l) => l.level)).toEqual(['debug', 'debug']);
 });
 
@@ -203,29 +203,29 @@ it('what the log drops anyway is not put together', () => {
     },
   );
   dropped = ['trace', 'request stats', 'apply request took too long'];
-  ended(logger(), KV.put, 900, { key: utf8('k') }, { header }, { request: untouched });
-  ended(logger(), KV.range, 900, { key: utf8('k') }, { header }, { request: untouched });
+  ended(logger(), KV.put, 900, { key: utf8Bytes('k') }, { header }, { request: untouched });
+  ended(logger(), KV.range, 900, { key: utf8Bytes('k') }, { header }, { request: untouched });
   expect([lines, slowReads]).toEqual([[], 1]);
   dropped = ['trace', 'request stats'];
-  ended(logger(), KV.range, 900, { key: utf8('k') }, { header });
+  ended(logger(), KV.range, 900, { key: utf8Bytes('k') }, { header });
   expect(lines.map((l) => l.message)).toEqual(['apply request took too long']);
 });
 
 describe('what is slow', () => {
   it('took longer than the limit, not as long', () => {
-    ended(logger(), KV.range, 100, { key: utf8('k') }, { header });
+    ended(logger(), KV.range, 100, { key: utf8Bytes('k') }, { header });
     expect([lines, slowReads]).toEqual([[], 0]);
-    ended(logger(), KV.range, 101, { key: utf8('k') }, { header });
+    ended(logger(), KV.range, 101, { key: utf8Bytes('k') }, { header });
     expect([lines.map((l) => l.message), slowReads]).toEqual([['apply request took too long', 'trace'], 1]);
     lines = [];
-    ended(logger({ slowApplyMs: 1000 }), KV.range, 300, { key: utf8('k') }, { header });
+    ended(logger({ slowApplyMs: 1000 }), KV.range, 300, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['trace']);
     lines = [];
     // Each of the limits counts, whichever is the least.
-    ended(logger({ slowMs: 10, slowApplyMs: 1000 }), KV.range, 50, { key: utf8('k') }, { header });
+    ended(logger({ slowMs: 10, slowApplyMs: 1000 }), KV.range, 50, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['request stats']);
     lines = [];
-    ended(logger({ slowMs: 1000, slowApplyMs: 10 }), KV.range, 50, { key: utf8('k') }, { header });
+    ended(logger({ slowMs: 1000, slowApplyMs: 10 }), KV.range, 50, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['apply request took too long']);
   });
 
@@ -233,7 +233,7 @@ describe('what is slow', () => {
     const steps = (began: number): unknown => {
       lines = [];
       applyBegan = began;
-      ended(logger(), KV.put, 200, { key: utf8('k') }, { header });
+      ended(logger(), KV.put, 200, { key: utf8Bytes('k') }, { header });
       return find('trace')?.['steps'];
     };
     expect(steps(nowMs + 5)).toEqual(["'process raft request'  (duration: 200ms)"]);
@@ -242,7 +242,7 @@ describe('what is slow', () => {
 });
 
 describe('figures', () => {
-  const put = { requestPut: { key: utf8('k') } };
+  const put = { requestPut: { key: utf8Bytes('k') } };
   const statsOf = (): LogFields | undefined => find('request stats');
 
   it('of a txn are those of the branch that was taken', () => {
@@ -267,7 +267,7 @@ describe('figures', () => {
   });
 
   it('of a delete are the keys that went', () => {
-    ended(logger(), KV.deleteRange, 400, { key: utf8('k') }, { header, deleted: 3 });
+    ended(logger(), KV.deleteRange, 400, { key: utf8Bytes('k') }, { header, deleted: 3 });
     const answer = DeleteRangeResponse.encode({ header, deleted: 3 });
     expect(statsOf()).toMatchObject({
       'request count': 0,
@@ -278,10 +278,10 @@ describe('figures', () => {
   });
 
   it('of a read that failed have no answer', () => {
-    ended(logger(), KV.range, 400, { key: utf8('key') }, undefined);
+    ended(logger(), KV.range, 400, { key: utf8Bytes('key') }, undefined);
     expect(find('trace')?.['detail']).toBe('{range_begin_size:3; range_end_size:0; }');
     lines = [];
-    ended(logger(), KV.txn, 400, { success: [{ requestRange: { key: utf8('k') } }] }, undefined, { failure: undefined });
+    ended(logger(), KV.txn, 400, { success: [{ requestRange: { key: utf8Bytes('k') } }] }, undefined, { failure: undefined });
     expect(find('trace')?.['detail']).toBe('{read_only:true; number_of_response:0; response_revision:0; }');
   });
 
@@ -300,7 +300,7 @@ describe('figures', () => {
     expect(fitting.length).toBe(1 << 20);
     const responses = (answer: Uint8Array[]): unknown => {
       lines = [];
-      ended(logger(), KV.txn, 400, { success: [{ requestRange: { key: utf8('k') } }] }, {}, { answer });
+      ended(logger(), KV.txn, 400, { success: [{ requestRange: { key: utf8Bytes('k') } }] }, {}, { answer });
       return find('trace')?.['detail'];
     };
     expect(responses([fitting])).toContain('number_of_response:1');
@@ -317,8 +317,8 @@ it('who watched calls before still does, and streams are left to them', () => {
     sent: (bytes) => told.push(['sent', bytes]),
   };
   const options = { log: silentLog, clock, slowMs: 300, slowApplyMs: 100, applyBeganMs: () => 0, onSlowRead: () => undefined };
-  const log = new RequestLog({ method: () => inner }, options);
-  ended(log, KV.put, 5, { key: utf8('k') }, { header });
+  const log = new SlowRequestLog({ method: () => inner }, options);
+  ended(log, KV.put, 5, { key: utf8Bytes('k') }, { header });
   expect(told).toEqual(['started', ['received', 3], ['sent', 4], [Code.OK, 5]]);
   for (const method of [Watch.watch, KV.rangeStream]) expect(log.method(method as unknown as MethodDef)).toBe(inner);
 });

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { SinceBoot } from '../../../../src/base/clock.ts';
+import type { SystemUptime } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { ClockComparison } from '../../../../src/server/observe/clock-comparison.ts';
-import { type AppliedEntry, RevisionTimes } from '../../../../src/server/observe/revision-times.ts';
-import { decodeTimes } from '../../../../src/store/times/times-file.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import { PeerClockComparison } from '../../../../src/server/observe/clock-comparison.ts';
+import { type AppliedEntryTiming, RevisionTimes } from '../../../../src/server/observe/revision-times.ts';
+import { decodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { random } from '../../../support/random.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -24,7 +24,7 @@ class PassingClock extends FakeClock {
   override mono(): number {
     return super.mono() + this.passed - this.asleep;
   }
-  sinceBoot(): SinceBoot {
+  sinceBoot(): SystemUptime {
     return { id: this.boot, ms: 5_000_000 + this.passed - (this.knowsSleep ? 0 : this.asleep) };
   }
 }
@@ -59,7 +59,7 @@ class Life {
 
   apply({ revision, user, proposedMs, isOwn }: Entry, isLate: boolean): void {
     const request = { ...InternalRaftRequest.create(), header: { ID: 1n, username: user, authRevision: 0 } };
-    const entry: AppliedEntry = { isLate, proposedAt: () => (isOwn ? proposedMs : undefined) };
+    const entry: AppliedEntryTiming = { isLate, proposedAt: () => (isOwn ? proposedMs : undefined) };
     this.revision = revision;
     this.times.applied(revision, request, entry);
     // An entry that writes nothing.
@@ -85,7 +85,7 @@ class Life {
 
 /** There are no other members to compare the clock with. */
 function compareAlone({ clock, times }: Life): void {
-  const comparison = new ClockComparison(clock, times);
+  const comparison = new PeerClockComparison(clock, times);
   while (comparison.from(0) !== undefined) comparison.end(1);
 }
 
@@ -284,8 +284,8 @@ describe('a member alone', () => {
 it('tells other members times by the clock as it is now, and none that are in doubt', () => {
   const life = new Life();
   const told = (): number[] => {
-    const table = new TimesTable();
-    const steps = decodeTimes(Buffer.concat([...life.times.encoded(1)]), table);
+    const table = new RevisionTimesTable();
+    const steps = decodeRevisionTimes(Buffer.concat([...life.times.encoded(1)]), table);
     while (steps.next().done !== true);
     return [2, 3, 4].map((revision) => table.find(revision)?.time ?? -1);
   };

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { ExportTraceServiceRequest } from '../../../../src/api/gen/otlp-collector.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { SpanExport } from '../../../../src/server/observe/span-export.ts';
+import { OtlpSpanExporter } from '../../../../src/server/observe/span-export.ts';
 import type { FinishedSpan } from '../../../../src/server/observe/tracer.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -41,7 +41,7 @@ const span = (name: string): FinishedSpan => ({
 type Answer = 'ok' | 'away' | 'refused' | 'hang' | 'some';
 
 function setUp(): {
-  spans: SpanExport;
+  spans: OtlpSpanExporter;
   clock: FakeClock;
   requests: ExportTraceServiceRequest[];
   warnings: string[];
@@ -67,7 +67,7 @@ function setUp(): {
     close: () => void (closed = true),
   } as unknown as Channel;
   const log: Log = { ...silentLog, warn: (message) => void warnings.push(message) };
-  const spans = new SpanExport({ channel, clock, log, serviceName: 'etcd', instanceId: 'i1', version: '3.7.1' });
+  const spans = new OtlpSpanExporter({ channel, clock, log, serviceName: 'etcd', instanceId: 'i1', version: '3.7.1' });
   return { spans, clock, requests, warnings, answer, closed: () => closed };
 }
 
@@ -226,7 +226,7 @@ describe('the export of spans', () => {
     const requests: ExportTraceServiceRequest[] = [];
     const unary = (_method: unknown, request: ExportTraceServiceRequest): Promise<object> => (requests.push(request), Promise.resolve({}));
     const channel = { unary, close: () => undefined } as unknown as Channel;
-    const spans = new SpanExport({ channel, clock, log: silentLog, serviceName: 'etcd', instanceId: '', version: '3.7.1' });
+    const spans = new OtlpSpanExporter({ channel, clock, log: silentLog, serviceName: 'etcd', instanceId: '', version: '3.7.1' });
     spans.add(span('a'));
     await pass(clock, 5000);
     expect(requests[0]?.resourceSpans[0]?.resource?.attributes.map((a) => a.key)).toEqual(['service.name']);

@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RevisionTimes } from '../../../../src/server/observe/revision-times.ts';
-import { TimesUpkeep, type TimesUpkeepOptions } from '../../../../src/server/observe/times-upkeep.ts';
-import type { Row } from '../../../../src/store/backend.ts';
-import { encodeTimes } from '../../../../src/store/times/times-file.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import { RevisionTimesSync, type RevisionTimesSyncOptions } from '../../../../src/server/observe/times-upkeep.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
+import { encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -22,7 +22,7 @@ class Place {
   readonly late = new Set<bigint>();
   readonly kv = { compactRev: -1, compacting: false };
   rows: number[] = [];
-  other: TimesTable | undefined;
+  other: RevisionTimesTable | undefined;
   otherNowMs = 0;
   /** The leader's clock is ahead by this, ms; undefined if it does not answer. */
   leaderAheadMs: number | undefined;
@@ -41,8 +41,8 @@ class Place {
     this.times.opened(this.times.table.last);
   }
 
-  start(members: readonly bigint[]): TimesUpkeep {
-    const row = (main: number): Row => ({ main, sub: 0, tombstone: false, value: new Uint8Array(0) });
+  start(members: readonly bigint[]): RevisionTimesSync {
+    const row = (main: number): RevisionRow => ({ main, sub: 0, tombstone: false, value: new Uint8Array(0) });
     const scan = (): object => {
       const rows = this.rows.map(row);
       return { next: () => rows.shift(), close: () => undefined };
@@ -51,22 +51,22 @@ class Place {
       ...{ clock: this.clock, memberId: 1n, leader: 3n, isLate: false, kv: this.kv },
       ...{ cluster: { members: () => members.map((id) => ({ id })) }, backend: { scan } },
     };
-    const transport: TimesUpkeepOptions['transport'] = {
+    const transport: RevisionTimesSyncOptions['transport'] = {
       activeSince: (id) => (this.away.has(id) ? undefined : 0),
       revisionTimes: (id, from, done) => {
         (from < 0 ? this.compared : this.asked).push(id);
         const aheadMs = id === 3n ? this.leaderAheadMs : 0;
         if (this.late.has(id)) return done(undefined);
         if (this.other === undefined || aheadMs === undefined) return done('unknown');
-        const told = new TimesTable();
+        const told = new RevisionTimesTable();
         for (let revision = 1; revision <= this.other.last; revision++) {
           const { time = 0, user } = this.other.find(revision) ?? {};
           told.add(revision, time === 0 ? 0 : time + aheadMs / 1000, user);
         }
-        done(Buffer.concat([...encodeTimes(told, Math.abs(from), this.otherNowMs === 0 ? 0 : this.otherNowMs + aheadMs)]));
+        done(Buffer.concat([...encodeRevisionTimes(told, Math.abs(from), this.otherNowMs === 0 ? 0 : this.otherNowMs + aheadMs)]));
       },
     };
-    return new TimesUpkeep({ member: member as unknown as TimesUpkeepOptions['member'], transport, times: this.times });
+    return new RevisionTimesSync({ member: member as unknown as RevisionTimesSyncOptions['member'], transport, times: this.times });
   }
 
   /** Lets some looks pass. */
@@ -80,7 +80,7 @@ class Place {
 
 it('asks the leader, then the others, and those that are away when they are back', () => {
   const place = new Place();
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
   place.times.opened(50);
   place.away.add(2n);
@@ -114,7 +114,7 @@ it.each([-3_600_000, 3_600_000])('takes no times from a leader whose clock is wr
   const place = new Place();
   place.leaderAheadMs = aheadMs;
   place.otherNowMs = place.clock.wall();
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(1, 0, '');
   const start = Math.floor(place.clock.wall() / 1000) - 100_000;
   for (let revision = 2; revision <= 50; revision++) place.other.add(revision, start + revision * 1000, 'ann');
@@ -131,7 +131,7 @@ it.each([-3_600_000, 3_600_000])('takes no times from a leader whose clock is wr
 
 it('asks for missing times when its own clock is right again', () => {
   const place = new Place();
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
   place.otherNowMs = place.clock.wall() + 3_600_000;
   place.times.opened(50);
@@ -166,7 +166,7 @@ it('forgets the revisions that a compaction removed, once there are many', () =>
 it('asks for missing times after those of the first revisions were forgotten', () => {
   const place = new Place();
   place.times.table.begin({ first: 30, time: 900, user: 'bob' });
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
   place.times.opened(50);
   const upkeep = place.start([1n, 2n, 3n]);
@@ -177,7 +177,7 @@ it('asks for missing times after those of the first revisions were forgotten', (
 
 it('asks a member again when more is missing, although another one is away', () => {
   const place = new Place();
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
   place.times.opened(50);
   place.away.add(4n);
@@ -205,7 +205,7 @@ it('compares its clock with that of another member after the machine was started
   place.restart();
   const { time } = place.times.of(2);
   expect(time).toBeGreaterThan(0);
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(1, 0, '');
   place.other.add(2, time + 600, '');
   place.otherNowMs = place.clock.wall();
@@ -229,7 +229,7 @@ it('leaves a doubt about times before the start while the others do not answer i
   boot('second');
   place.restart();
   const { time } = place.times.of(2);
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(1, 0, '');
   place.other.add(2, time, '');
   place.otherNowMs = place.clock.wall();
@@ -243,7 +243,7 @@ it('leaves a doubt about times before the start while the others do not answer i
 
 it('asks members again for missing times that did not answer in time', () => {
   const place = new Place();
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
   place.times.opened(50);
   for (const id of [2n, 3n]) place.late.add(id);
@@ -269,7 +269,7 @@ it('does not wait for a member that is away when only compacted revisions are ol
   boot('second');
   place.restart();
   place.times.applied(4, InternalRaftRequest.create(), entry);
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(4, place.times.of(4).time, '');
   place.otherNowMs = place.clock.wall();
   place.kv.compactRev = 4;
@@ -283,7 +283,7 @@ it('does not wait for a member that is away when only compacted revisions are ol
 it('keeps a user whose name another member does not know', () => {
   const place = new Place();
   const header = { ID: 1n, username: 'bob', authRevision: 0 };
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(2, 0, undefined);
   place.times.opened(1);
   place.times.applied(2, { ...InternalRaftRequest.create(), header }, { isLate: true, proposedAt: () => undefined });
@@ -314,7 +314,7 @@ it.each(['stops', 'is idle'])('times that did not fit on the disk are saved when
 
 it('times that other members told are saved although the store does not commit again', () => {
   const place = new Place();
-  place.other = new TimesTable();
+  place.other = new RevisionTimesTable();
   place.other.add(2, 1000, 'bob');
   place.times.opened(2);
   place.times.save();

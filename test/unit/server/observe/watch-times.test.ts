@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { WatchTimes } from '../../../../src/server/observe/watch-times.ts';
+import { WatchSendMetrics } from '../../../../src/server/observe/watch-times.ts';
 
 it('the time of a delivery is counted in whole, and shared by its events', () => {
-  const times = new WatchTimes();
+  const times = new WatchSendMetrics();
   times.delivered(4, 2);
   expect([times.events.sum, times.perEvent.sum]).toEqual([0.002, 0.0005]);
   // From a millisecond to eight seconds.

@@ -2,17 +2,17 @@
 import { describe, expect, it } from 'vitest';
 import { RangeRequest, WatchCreateRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import type { Codec, Init } from '../../../../src/api/proto-io.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import type { CallSpan, Span, SpanAttributes } from '../../../../src/base/trace.ts';
-import { beginRangeStream, beginWatch, beginWork } from '../../../../src/server/observe/work-spans.ts';
+import type { ProtoCodec, MessageInit } from '../../../../src/api/proto-io.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import type { CallSpan, TraceSpan, SpanAttributes } from '../../../../src/base/trace.ts';
+import { beginRangeStreamSpan, beginWatchSpan, beginRequestSpan } from '../../../../src/server/observe/work-spans.ts';
 
 type Begun = readonly [name: string, attributes: SpanAttributes | undefined];
 
 /** What is begun below a call. */
 function begun(begin: (call: CallSpan) => void): Begun[] {
   const parts: Begun[] = [];
-  const span: Span = {
+  const span: TraceSpan = {
     child: (...[name, attributes]) => (parts.push([name, attributes]), span),
     event: () => undefined,
     end: () => undefined,
@@ -21,18 +21,18 @@ function begun(begin: (call: CallSpan) => void): Begun[] {
   begin(call);
   return parts;
 }
-function workOf<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>): Begun | undefined {
-  const decoded = method.request.decode((method.request as Codec<Req>).encode(request));
-  let work: Span | undefined;
+function workOf<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): Begun | undefined {
+  const decoded = method.request.decode((method.request as ProtoCodec<Req>).encode(request));
+  let work: TraceSpan | undefined;
   const parts = begun((call) => {
-    beginWork(call, method.path, decoded);
+    beginRequestSpan(call, method.path, decoded);
     ({ work } = call);
   });
   expect(work).toBeDefined();
   return parts[0];
 }
 
-const [a, b] = [utf8('a'), utf8('b')];
+const [a, b] = [utf8Bytes('a'), utf8Bytes('b')];
 
 it('of a read, a write, a removal, a compaction and leases', () => {
   expect(workOf(KV.range, { key: a, rangeEnd: b, revision: 5, limit: 7, keysOnly: true })).toEqual([
@@ -52,11 +52,11 @@ it('of others has the name of the call', () => {
 
 it('of streams: of a range, and of a watch', () => {
   const range = { ...RangeRequest.create(), key: a, rangeEnd: b, revision: 5, limit: 7, countOnly: true };
-  expect(begun((call) => beginRangeStream(call, range))).toEqual([
+  expect(begun((call) => beginRangeStreamSpan(call, range))).toEqual([
     ['range_streaming', { range_begin: 'a', range_end: 'b', rev: 5, limit: 7, count_only: true }],
   ]);
   const watch = { ...WatchCreateRequest.create(), key: a, rangeEnd: b, startRevision: 5, prevKv: true };
-  expect(begun((call) => beginWatch(call, watch))).toEqual([
+  expect(begun((call) => beginWatchSpan(call, watch))).toEqual([
     ['watch', { key: 'a', range_end: 'b', start_rev: 5, progress_notify: false, prev_kv: true, fragment: false }],
   ]);
 });
@@ -98,6 +98,6 @@ describe('of a transaction', () => {
 });
 
 it('half a kibibyte of a key is shown', () => {
-  expect(workOf(KV.put, { key: utf8('k'.repeat(512)) })?.[1]).toEqual({ key: 'k'.repeat(512) });
-  expect(workOf(KV.put, { key: utf8('k'.repeat(600)) })?.[1]).toEqual({ key: 'k'.repeat(512) });
+  expect(workOf(KV.put, { key: utf8Bytes('k'.repeat(512)) })?.[1]).toEqual({ key: 'k'.repeat(512) });
+  expect(workOf(KV.put, { key: utf8Bytes('k'.repeat(600)) })?.[1]).toEqual({ key: 'k'.repeat(512) });
 });

@@ -1,20 +1,20 @@
 // A start on a file that an etcd or one of its tools left: it becomes the store, or the one beside it goes on, or nothing is touched.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { type DataPaths, dataPaths, DataRefused } from '../../../../src/server/bootstrap/data-dir.ts';
-import { adoptDatabase } from '../../../../src/server/offline/adopt.ts';
-import type { Tool } from '../../../../src/server/offline/tool.ts';
+import { type DataDirPaths, resolveDataDirPaths, UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
+import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { etcdAt } from './etcd-dir.ts';
 import { load, openAt, put, store, toolOn } from './harness.ts';
 
-const paths: DataPaths = dataPaths({ dataDir: '/e', walDir: '' });
+const paths: DataDirPaths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
 const db = paths.backendDir;
 const logged = { terms: [1, 1, 1, 1], snapshots: [{ index: 2, term: 1 }] };
 let disk: FaultyDisk;
-let tool: Tool;
+let tool: OfflineToolContext;
 let warned: (Readonly<Record<string, unknown>> | undefined)[];
 
 beforeEach(() => {
@@ -27,7 +27,7 @@ beforeEach(() => {
 /** What an orderly stop leaves beside the file. */
 function leaveStore(): void {
   disk.mkdir(`${db}.store`, 0o700);
-  store(disk, `${db}.store/mine`, utf8('store'));
+  store(disk, `${db}.store/mine`, utf8Bytes('store'));
 }
 
 describe('a file that cannot be read', () => {
@@ -38,7 +38,7 @@ describe('a file that cannot be read', () => {
     await etcdAt(disk, '/e', { index: 3 }, logged);
     leaveStore();
     spoil();
-    await adoptDatabase(tool, paths);
+    await convertEtcdDatabaseInPlace(tool, paths);
     disk.fault = () => undefined;
     expect(disk.list(paths.snapDir).filter((name) => name.startsWith('db'))).toEqual(['db', 'db.damaged']);
     expect(disk.list(db)).toEqual(['mine']);
@@ -51,11 +51,11 @@ describe('a file that cannot be read', () => {
     // The snapshot’s own database, which would count here.
     store(disk, `${paths.snapDir}/0000000000000002.snap.db`, Buffer.alloc(16_384, 1));
     const before = load(disk, db);
-    await expect(adoptDatabase(tool, paths)).rejects.toBeInstanceOf(DataRefused);
+    await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toBeInstanceOf(UnusableDataError);
     expect(load(disk, db)).toEqual(before);
     disk.unlink(`${paths.snapDir}/0000000000000002.snap.db`);
     disk.fault = (op, path) => (op === 'list' && path === paths.snapDir ? 'EIO' : undefined);
-    await expect(adoptDatabase(tool, paths)).rejects.toMatchObject({ code: 'EIO', path: paths.snapDir });
+    await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({ code: 'EIO', path: paths.snapDir });
     expect(warned).toEqual([]);
   });
 });
@@ -63,9 +63,9 @@ describe('a file that cannot be read', () => {
 it('a file that does not fit the log is refused, with what can be done where there is a store', async () => {
   await etcdAt(disk, '/e', { index: 9 }, logged);
   const refused = `${db} is a bbolt file that cannot be taken over: the raft log ends at index 4, before what ${db} holds (9)`;
-  await expect(adoptDatabase(tool, paths)).rejects.toMatchObject({ code: 'data-refused', message: refused });
+  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({ code: 'data-refused', message: refused });
   leaveStore();
-  await expect(adoptDatabase(tool, paths)).rejects.toMatchObject({
+  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     code: 'data-refused',
     message: `${refused}; to go on with ${db}.store, which the last stop left beside it, remove the file`,
   });
@@ -74,7 +74,7 @@ it('a file that does not fit the log is refused, with what can be done where the
 it('a sound file takes the place of the store beside it', async () => {
   await etcdAt(disk, '/e', { index: 3, rows: [put(2, 0, 'k', 'v')] }, logged);
   leaveStore();
-  await adoptDatabase(tool, paths);
+  await convertEtcdDatabaseInPlace(tool, paths);
   expect(disk.list(paths.snapDir).filter((name) => !name.endsWith('.snap'))).toEqual(['db']);
   const backend = openAt(disk, db);
   expect([backend.rowCount, backend.consistentIndex, backend.consistentTerm]).toEqual([1, 3, 1]);

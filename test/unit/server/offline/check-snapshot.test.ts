@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { checkSnapshot, type SnapshotCheck } from '../../../../src/server/offline/check-snapshot.ts';
+import { checkSnapshotRestorable, type SnapshotCheckResult } from '../../../../src/server/offline/check-snapshot.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { below } from '../../store/bbolt/harness.ts';
 import { newDisk, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
 
-function check(bytes: Uint8Array): Promise<SnapshotCheck> {
+function check(bytes: Uint8Array): Promise<SnapshotCheckResult> {
   const disk = newDisk();
   store(disk, '/s.db', bytes);
-  return checkSnapshot(toolOn(disk), disk.open('/s.db', { write: false }));
+  return checkSnapshotRestorable(toolOn(disk), disk.open('/s.db', { write: false }));
 }
 
 describe('a snapshot that is looked at before it is needed', () => {

@@ -1,25 +1,25 @@
 // Work on data directories of stopped members: defragmentation, storage versions, and moves between etcd and tsetcd.
 import { describe, expect, it } from 'vitest';
-import { utf8, utf8Text } from '../../../../src/base/bytes.ts';
-import { DiskError, type DiskFile, type DiskLock, type OpenOptions } from '../../../../src/base/disk.ts';
+import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
+import { DiskError, type DiskFile, type DiskLock, type FileOpenOptions } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { DataDirBusy, dataPaths, DataRefused, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
-import { settleDatabase } from '../../../../src/server/bootstrap/database-file.ts';
-import { adoptDatabase } from '../../../../src/server/offline/adopt.ts';
+import { DataDirLockedError, resolveDataDirPaths, UnusableDataError, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
+import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
-import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
+import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
 import { migrateFromEtcd, migrateToEtcd, readRaftState } from '../../../../src/server/offline/move.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { snapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
-import { migrateStorage, parseTargetVersion } from '../../../../src/server/offline/storage-version.ts';
-import { writeBolt } from '../../../../src/server/offline/write-bolt.ts';
+import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
+import { migrateStorageVersion, parseTargetVersion } from '../../../../src/server/offline/storage-version.ts';
+import { writeStoreAsBoltFile } from '../../../../src/server/offline/write-bolt.ts';
 import type { BucketName } from '../../../../src/store/backend.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
-import { confStateJson, encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
+import { encodeConfStateJson, encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { type Entry, EntryType } from '../../../../src/raft/types.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
@@ -57,8 +57,8 @@ describe('a move', () => {
       return content;
     });
     expect(plain(b ?? sample)).toEqual(plain(a ?? sample));
-    expect(await hashKv(tool, '/back', 0)).toEqual(await hashKv(tool, '/s.db', 0));
-    openDataDir(disk, dataPaths({ dataDir: '/back', walDir: '/walback' }), silentLog).release();
+    expect(await computeOfflineHashKv(tool, '/back', 0)).toEqual(await computeOfflineHashKv(tool, '/s.db', 0));
+    openDataDir(disk, resolveDataDirPaths({ dataDir: '/back', walDir: '/walback' }), silentLog).release();
   });
 
   it("does not take over who voted before etcd's last restore", async () => {
@@ -66,10 +66,10 @@ describe('a move', () => {
     const path = '/etcd/member/snap/db';
     const file = disk.open(path, { write: false });
     const content = new BoltStore(new BoltReader(file));
-    const stale = confStateJson({ voters: [5n, 6n, 7n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false });
+    const stale = encodeConfStateJson({ voters: [5n, 6n, 7n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false });
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
       content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'confState' ? stale : value]);
-    await writeBolt(tool, { rows: () => content.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
     const { memberId } = await migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/back' });
     const backend = openAt(disk, '/back/member/snap/db');
     expect(backend.confState?.voters).toEqual([memberId]);
@@ -80,12 +80,12 @@ describe('a move', () => {
     const { disk, tool } = await members();
     const path = '/etcd/member/snap/db';
     const content = new BoltStore(new BoltReader(disk.open(path, { write: false })));
-    const other: [Uint8Array, Uint8Array] = [utf8('abc'), utf8('{"id":2748,"peerURLs":["http://10.0.0.2:2380"],"name":"m2"}')];
+    const other: [Uint8Array, Uint8Array] = [utf8Bytes('abc'), utf8Bytes('{"id":2748,"peerURLs":["http://10.0.0.2:2380"],"name":"m2"}')];
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] => {
-      if (bucket === 'cluster') return [[utf8('clusterVersion'), utf8('3.4.0')]];
+      if (bucket === 'cluster') return [[utf8Bytes('clusterVersion'), utf8Bytes('3.4.0')]];
       return bucket === 'members' ? [...content.entries(bucket), other] : content.entries(bucket);
     };
-    await writeBolt(tool, { rows: () => content.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
     const move = { dataDir: '/etcd', ...plainMove, to: '/back' };
     await expect(migrateFromEtcd(tool, move)).rejects.toThrow('a cluster older than 3.6');
     expect(disk.stat('/back')).toBeUndefined();
@@ -107,16 +107,16 @@ describe('a move', () => {
     const content = new BoltStore(new BoltReader(disk.open(path, { write: false })));
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] =>
       content.entries(bucket).map(([key, value]) => [key, utf8Text(key) === 'consistent_index' ? encodeMetaIndex(99) : value]);
-    await writeBolt(tool, { rows: () => content.rows(), entries }, path);
+    await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path);
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow('ends at index 1');
     // What was begun is told from a whole one.
     await expect(defragDataDir(tool, '/x')).rejects.toThrow();
-    expect(() => openDataDir(disk, dataPaths({ dataDir: '/x', walDir: '' }), silentLog)).toThrow('incomplete');
+    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/x', walDir: '' }), silentLog)).toThrow('incomplete');
   });
 
   it("to etcd leaves out requests of etcd 3.5 and older, at which today's ends", async () => {
     const { disk, tool } = await members();
-    const paths = dataPaths({ dataDir: '/ts', walDir: '' });
+    const paths = resolveDataDirPaths({ dataDir: '/ts', walDir: '' });
     const wal = { disk, clock: new RealClock(), dir: paths.walDir, log: silentLog, onFatal: () => undefined };
     const opened = WAL.open(wal, { index: 1, term: 1 });
     const entry = (index: number, data: Uint8Array): Entry => ({ Type: EntryType.EntryNormal, Term: 1, Index: index, Data: data });
@@ -131,7 +131,7 @@ describe('a move', () => {
     await backend.close();
 
     const moved = await migrateToEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/etcd2' });
-    const raft = readRaftState(tool, dataPaths({ dataDir: '/etcd2', walDir: '' }));
+    const raft = readRaftState(tool, resolveDataDirPaths({ dataDir: '/etcd2', walDir: '' }));
     expect(raft.snapshot?.metadata).toMatchObject({ index: 2, term: 1, confState: { voters: [moved.memberId] } });
     expect(raft.wal.entries.map((e) => Buffer.from(e.Data))).toEqual([request]);
     expect(raft.wal.hardState).toMatchObject({ term: 1, commit: 3 });
@@ -168,24 +168,24 @@ describe('a move', () => {
 
   it("takes over etcd's file in place, unless an etcd uses it or it does not fit the raft log", async () => {
     const { disk, tool } = await members();
-    const paths = dataPaths({ dataDir: '/etcd', walDir: '' });
-    expect(settleDatabase(disk, paths.snapDir)).toBe('foreign');
+    const paths = resolveDataDirPaths({ dataDir: '/etcd', walDir: '' });
+    expect(reconcileDatabaseFile(disk, paths.snapDir)).toBe('foreign');
     const held = disk.open(`/etcd/member/wal/${disk.list('/etcd/member/wal')[0] as string}`, { write: true });
     held.lock();
-    await expect(adoptDatabase(tool, paths)).rejects.toBeInstanceOf(DataDirBusy);
+    await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toBeInstanceOf(DataDirLockedError);
     held.close();
-    await adoptDatabase(tool, paths);
-    expect(settleDatabase(disk, paths.snapDir)).toBe('store');
+    await convertEtcdDatabaseInPlace(tool, paths);
+    expect(reconcileDatabaseFile(disk, paths.snapDir)).toBe('store');
     expect(disk.list(paths.snapDir).filter((n) => n.startsWith('db'))).toEqual(['db']);
     const backend = openAt(disk, paths.backendDir);
     const original = openAt(disk, '/ts/member/snap/db');
     expect(plain(contentOfBackend(backend))).toEqual(plain(contentOfBackend(original)));
     for (const b of [backend, original]) b.abandon();
 
-    const rotten = dataPaths({ dataDir: '/rotten', walDir: '/etcd/member/wal' });
+    const rotten = resolveDataDirPaths({ dataDir: '/rotten', walDir: '/etcd/member/wal' });
     disk.mkdir(rotten.snapDir, 0o700);
     disk.open(rotten.backendDir, { write: true, create: true }).write(new Uint8Array(16384), 0);
-    await expect(adoptDatabase(tool, rotten)).rejects.toBeInstanceOf(DataRefused);
+    await expect(convertEtcdDatabaseInPlace(tool, rotten)).rejects.toBeInstanceOf(UnusableDataError);
     expect(disk.stat(rotten.backendDir)).toMatchObject({ isDirectory: false, bytes: 16384 });
   });
 });
@@ -200,7 +200,7 @@ class ClosedDisk extends MemoryDisk {
     this.#look('lock', path);
     return super.lock(path);
   }
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     if (options.write) this.#look('open', path);
     return super.open(path, options);
   }
@@ -214,13 +214,13 @@ describe('a directory that cannot be written', () => {
     await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
     disk.lock('/ts/member/lock')?.release();
     disk.closed = code;
-    const hash = await hashKv(tool, '/s.db', 0);
-    expect(await hashKv(tool, '/ts', 0)).toEqual(hash);
-    expect((await snapshotStatus(tool, '/ts')).revision).toBe(6);
+    const hash = await computeOfflineHashKv(tool, '/s.db', 0);
+    expect(await computeOfflineHashKv(tool, '/ts', 0)).toEqual(hash);
+    expect((await readSnapshotStatus(tool, '/ts')).revision).toBe(6);
     await migrateToEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/etcd' });
-    expect(await hashKv(tool, '/etcd', 0)).toEqual(hash);
+    expect(await computeOfflineHashKv(tool, '/etcd', 0)).toEqual(hash);
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/ts/member/snap/db', skipHashCheck: true, dataDir: '/again' });
-    expect(await hashKv(tool, '/again', 0)).toEqual(hash);
+    expect(await computeOfflineHashKv(tool, '/again', 0)).toEqual(hash);
     await expect(defragDataDir(tool, '/ts')).rejects.toThrow(code === 'EROFS' ? 'read-only file system' : 'permission denied');
   });
 });
@@ -228,12 +228,12 @@ describe('a directory that cannot be written', () => {
 describe('defrag', () => {
   it('leaves the content as it is, in either kind of store', async () => {
     const { disk, tool } = await members();
-    const hash = await hashKv(tool, '/s.db', 0);
+    const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     for (const dir of ['/ts', '/etcd']) {
       const { bytesBefore, bytesAfter } = await defragDataDir(tool, dir);
       // Nothing was dead; a commit more is all that may come.
       expect(bytesAfter).toBeLessThanOrEqual(bytesBefore + 4096);
-      expect(await hashKv(tool, dir, 0)).toEqual(hash);
+      expect(await computeOfflineHashKv(tool, dir, 0)).toEqual(hash);
       expect(disk.list(`${dir}/member/snap`).filter((n) => n.startsWith('db'))).toEqual(['db']);
     }
     await expect(defragDataDir(tool, 'missing')).rejects.toThrow(
@@ -245,11 +245,11 @@ describe('defrag', () => {
 describe('migrate', () => {
   it('goes from one storage version to another, in either kind of store', async () => {
     const { tool } = await members();
-    const hash = await hashKv(tool, '/s.db', 0);
+    const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     for (const dataDir of ['/ts', '/etcd']) {
-      const version = async (): Promise<string> => (await snapshotStatus(tool, dataDir)).version;
+      const version = async (): Promise<string> => (await readSnapshotStatus(tool, dataDir)).version;
       const to = (text: string, force = false): Promise<unknown> =>
-        migrateStorage(tool, { dataDir, target: parseTargetVersion(text), force });
+        migrateStorageVersion(tool, { dataDir, target: parseTargetVersion(text), force });
       expect(await to('3.7')).toEqual({ from: '3.7', to: '3.7' });
       expect(await to('3.6')).toEqual({ from: '3.7', to: '3.6' });
       expect(await version()).toBe('3.6.0');
@@ -264,13 +264,13 @@ describe('migrate', () => {
       const logged: unknown[] = [];
       const info = (message: string): unknown => logged.push(message);
       const log = { ...tool.log, info, warn: (message: string, fields?: object) => logged.push([message, fields]) } as typeof tool.log;
-      await migrateStorage({ ...tool, log }, { dataDir, target: parseTargetVersion('3.8'), force: true });
+      await migrateStorageVersion({ ...tool, log }, { dataDir, target: parseTargetVersion('3.8'), force: true });
       expect(logged).toEqual([
         'normal migrate failed, trying with force',
         ['forcefully set storage version', { 'storage-version': '3.8' }],
       ]);
       expect(await version()).toBe('3.8.0');
-      expect(await hashKv(tool, dataDir, 0)).toEqual(hash);
+      expect(await computeOfflineHashKv(tool, dataDir, 0)).toEqual(hash);
     }
   });
 
@@ -297,7 +297,7 @@ describe('a built store', () => {
       const builder = buildBackend(options);
       for (let i = 0; i < rows; i++) {
         builder.addRow({ ...row, main: i + 2 });
-        builder.addEntry('lease', utf8(`l${i}`), row.value.subarray(0, 100));
+        builder.addEntry('lease', utf8Bytes(`l${i}`), row.value.subarray(0, 100));
       }
       await builder.finish();
       const backend = openAt(disk, '/d/db');

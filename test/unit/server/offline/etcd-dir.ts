@@ -1,15 +1,15 @@
 // Data directories of an etcd that stands where a test wants it: database, log and snapshots need not agree.
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { type ConfState, emptyConfState, type Entry, EntryType } from '../../../../src/raft/types.ts';
-import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { idText } from '../../../../src/server/membership/ids.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
-import type { Row } from '../../../../src/store/backend.ts';
+import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
@@ -37,22 +37,22 @@ export interface Stored {
   readonly members?: readonly ClusterMember[];
   readonly cluster?: string;
   readonly removed?: readonly string[];
-  readonly rows?: readonly Row[];
+  readonly rows?: readonly RevisionRow[];
 }
 
 export function database({ index, term, version, members = [member(own)], cluster, removed = [], rows = [] }: Stored): Content {
   const entry = (key: string, value: Uint8Array | undefined): [Uint8Array, Uint8Array][] =>
-    value === undefined ? [] : [[utf8(key), value]];
+    value === undefined ? [] : [[utf8Bytes(key), value]];
   return {
     rows,
     entries: {
-      cluster: entry('clusterVersion', cluster === undefined ? undefined : utf8(cluster)),
-      members: members.map((m) => [utf8(idText(m.id)), utf8(memberJson(m))]),
-      members_removed: removed.map((id) => [utf8(id), utf8('removed')]),
+      cluster: entry('clusterVersion', cluster === undefined ? undefined : utf8Bytes(cluster)),
+      members: members.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]),
+      members_removed: removed.map((id) => [utf8Bytes(id), utf8Bytes('removed')]),
       meta: [
-        ...entry('confState', utf8('{"voters":[1,2,3],"auto_leave":false}')),
+        ...entry('confState', utf8Bytes('{"voters":[1,2,3],"auto_leave":false}')),
         ...entry('consistent_index', encodeMetaIndex(index)),
-        ...entry('storageVersion', version === undefined ? undefined : utf8(version)),
+        ...entry('storageVersion', version === undefined ? undefined : utf8Bytes(version)),
         ...entry('term', term === undefined ? undefined : encodeMetaIndex(term)),
       ],
     },
@@ -74,7 +74,7 @@ export interface Logged {
 /** An etcd's directory: its database, its log, and the snapshots that the log knows. */
 export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged: Logged): Promise<void> {
   const { terms, holding = {}, commit = terms.length, snapshots = [], segmentBytes = 1 << 20, oneByOne = false } = logged;
-  const paths = dataPaths({ dataDir, walDir: '' });
+  const paths = resolveDataDirPaths({ dataDir, walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);
   store(disk, paths.backendDir, await fileOf(database(stored)));
   const options = { disk, clock, dir: paths.walDir, log: silentLog, onFatal: () => undefined, segmentBytes };
@@ -93,7 +93,7 @@ export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged
   const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log: silentLog });
   for (const { confState = { ...emptyConfState(), voters: [own] }, ...place } of snapshots) {
     const metadata = { ...place, confState };
-    snapshotter.saveSync({ metadata, data: utf8('{}') });
+    snapshotter.saveSync({ metadata, data: utf8Bytes('{}') });
     await new Promise<void>((resolve) => wal.saveSnapshot(metadata, resolve));
   }
   await wal.close();

@@ -3,20 +3,20 @@ import { createHash } from 'node:crypto';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
-import type { RestoreOptions } from '../../../../src/server/offline/restore.ts';
-import type { Tool } from '../../../../src/server/offline/tool.ts';
-import type { Row } from '../../../../src/store/backend.ts';
-import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import type { SnapshotRestoreOptions } from '../../../../src/server/offline/restore.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
+import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { confStateJson, encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
+import { encodeConfStateJson, encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
 import { type Content, fileOf } from '../../store/bbolt/harness.ts';
 
 const clock = new RealClock();
 
-export function toolOn(disk: Disk): Tool {
+export function toolOn(disk: Disk): OfflineToolContext {
   return { disk, clock, log: silentLog, storageLog: silentLog, lockTimeoutMs: 100 };
 }
 
@@ -24,11 +24,11 @@ export function newDisk(): MemoryDisk {
   return new MemoryDisk(clock);
 }
 
-export function put(main: number, sub: number, key: string, value: string, lease = 0n): Row {
+export function put(main: number, sub: number, key: string, value: string, lease = 0n): RevisionRow {
   return { main, sub, tombstone: false, value: encodeKeyValue(Buffer.from(key), main, main, 1, Buffer.from(value), lease) };
 }
 
-export function del(main: number, sub: number, key: string): Row {
+export function del(main: number, sub: number, key: string): RevisionRow {
   return { main, sub, tombstone: true, value: encodeTombstone(Buffer.from(key)) };
 }
 
@@ -44,19 +44,19 @@ export const sample: Content = {
     put(6, 1, 'd', 'y'.repeat(5000)),
   ],
   entries: {
-    auth: [[utf8('authRevision'), encodeMetaIndex(4)]],
-    authUsers: [[utf8('root'), Buffer.from([0x0a, 4, ...utf8('root')])]],
-    cluster: [[utf8('clusterVersion'), utf8('3.7.0')]],
+    auth: [[utf8Bytes('authRevision'), encodeMetaIndex(4)]],
+    authUsers: [[utf8Bytes('root'), Buffer.from([0x0a, 4, ...utf8Bytes('root')])]],
+    cluster: [[utf8Bytes('clusterVersion'), utf8Bytes('3.7.0')]],
     lease: [[Buffer.from([0, 0, 0, 0, 0, 0, 0, 77]), Buffer.from([8, 77, 16, 100])]],
-    members: [[utf8('abc'), utf8('{"id":2748,"peerURLs":["http://old:2380"],"name":"old"}')]],
-    members_removed: [[utf8('def'), utf8('removed')]],
+    members: [[utf8Bytes('abc'), utf8Bytes('{"id":2748,"peerURLs":["http://old:2380"],"name":"old"}')]],
+    members_removed: [[utf8Bytes('def'), utf8Bytes('removed')]],
     meta: [
-      [utf8('confState'), confStateJson({ voters: [2748n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false })],
-      [utf8('consistent_index'), encodeMetaIndex(900)],
-      [utf8('finishedCompactRev'), revisionKey(3, 0)],
-      [utf8('scheduledCompactRev'), revisionKey(3, 0)],
-      [utf8('storageVersion'), utf8('3.7.0')],
-      [utf8('term'), encodeMetaIndex(7)],
+      [utf8Bytes('confState'), encodeConfStateJson({ voters: [2748n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false })],
+      [utf8Bytes('consistent_index'), encodeMetaIndex(900)],
+      [utf8Bytes('finishedCompactRev'), encodeRevisionKey(3, 0)],
+      [utf8Bytes('scheduledCompactRev'), encodeRevisionKey(3, 0)],
+      [utf8Bytes('storageVersion'), utf8Bytes('3.7.0')],
+      [utf8Bytes('term'), encodeMetaIndex(7)],
     ],
   },
 };
@@ -90,7 +90,7 @@ export function tree(disk: Disk, path: string, into: Record<string, string> = {}
   return into;
 }
 
-export const restoreDefaults: RestoreOptions = {
+export const restoreDefaults: SnapshotRestoreOptions = {
   path: '/s.db',
   name: 'm1',
   dataDir: '/out',
@@ -109,7 +109,7 @@ export function openAt(disk: Disk, dir: string): LogBackend {
 
 export function contentOfBackend(backend: LogBackend): Content {
   const view = backend.view();
-  const rows: Row[] = [];
+  const rows: RevisionRow[] = [];
   const scan = view.rows();
   for (let row = scan.next(); row !== undefined; row = scan.next()) rows.push(row);
   scan.close();

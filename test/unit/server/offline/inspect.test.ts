@@ -1,32 +1,32 @@
 // Looking at stores that no member runs on: numbers as etcd has them, from either kind of store, and nothing changed.
 import { describe, expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { OfflineError } from '../../../../src/server/offline/errors.ts';
-import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
-import { KeyNumbers, KeyTable } from '../../../../src/server/offline/key-table.ts';
+import { OfflineToolError } from '../../../../src/server/offline/errors.ts';
+import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
+import { PerKeyNumberArray, KeyInternTable } from '../../../../src/server/offline/key-table.ts';
 import { OverlayDisk } from '../../../../src/server/offline/overlay-disk.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { snapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
-import type { Row } from '../../../../src/store/backend.ts';
-import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
-import { keyValueFields } from '../../../../src/store/revlog/format.ts';
+import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
+import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { below, type Content } from '../../store/bbolt/harness.ts';
 import { del, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
 
 /** HashKV word for word as it is defined. */
-function hashKvOf(rows: readonly Row[], rev: number, compactRev: number): number {
-  const newest = new Map<string, Row>();
-  for (const row of rows) if (row.main <= rev) newest.set(Buffer.from(keyValueFields(row.value).key).toString('latin1'), row);
+function hashKvOf(rows: readonly RevisionRow[], rev: number, compactRev: number): number {
+  const newest = new Map<string, RevisionRow>();
+  for (const row of rows) if (row.main <= rev) newest.set(Buffer.from(readKeyValueFields(row.value).key).toString('latin1'), row);
   const keep = new Set([...newest.values()].filter((r) => !r.tombstone));
-  let hash = crc32c(0, utf8('key'));
+  let hash = crc32c(0, utf8Bytes('key'));
   for (const row of rows) {
     if (row.main > rev) continue;
     if (row.main <= compactRev && keep.size > 0 && !keep.has(row)) continue;
     if (row.main === compactRev && row.tombstone) continue;
-    const key = Buffer.concat([revisionKey(row.main, row.sub), Buffer.from(row.tombstone ? 't' : '')]);
+    const key = Buffer.concat([encodeRevisionKey(row.main, row.sub), Buffer.from(row.tombstone ? 't' : '')]);
     hash = crc32c(crc32c(hash, key), row.value);
   }
   return hash;
@@ -37,22 +37,22 @@ describe('snapshot status', () => {
     const disk = newDisk();
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
-    const status = await snapshotStatus(tool, '/s.db');
+    const status = await readSnapshotStatus(tool, '/s.db');
     expect(status).toMatchObject({ revision: 6, totalKey: 3, totalSize: load(disk, '/s.db').length - 32, version: '3.7.0' });
     await restoreSnapshot(tool, restoreDefaults);
     const before = tree(disk, '/out');
-    const ofDir = await snapshotStatus(tool, '/out');
+    const ofDir = await readSnapshotStatus(tool, '/out');
     expect(ofDir).toMatchObject({ revision: 6, totalKey: 3, version: '3.7.0' });
-    expect(await snapshotStatus(tool, '/out/member/snap/db/')).toEqual(ofDir);
+    expect(await readSnapshotStatus(tool, '/out/member/snap/db/')).toEqual(ofDir);
     expect(tree(disk, '/out')).toEqual(before);
   });
 
   it('of an empty store', async () => {
     const disk = newDisk();
     store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
-    expect(await snapshotStatus(toolOn(disk), '/s.db')).toMatchObject({ revision: 0, totalKey: 0, version: '' });
-    expect(await hashKv(toolOn(disk), '/s.db', 0)).toEqual({
-      hash: crc32c(0, utf8('key')),
+    expect(await readSnapshotStatus(toolOn(disk), '/s.db')).toMatchObject({ revision: 0, totalKey: 0, version: '' });
+    expect(await computeOfflineHashKv(toolOn(disk), '/s.db', 0)).toEqual({
+      hash: crc32c(0, utf8Bytes('key')),
       hashRevision: 1,
       compactRevision: -1,
       bare: true,
@@ -62,7 +62,7 @@ describe('snapshot status', () => {
   it('refuses what is no store', async () => {
     const disk = newDisk();
     const tool = toolOn(disk);
-    store(disk, '/junk.db', utf8('this is not a database'));
+    store(disk, '/junk.db', utf8Bytes('this is not a database'));
     store(disk, '/empty.db', new Uint8Array(0));
     disk.mkdir('/dir', 0o700);
     for (const [path, text] of [
@@ -71,12 +71,12 @@ describe('snapshot status', () => {
       ['/empty.db', 'invalid database'],
       ['/dir', 'invalid database'],
     ] as const) {
-      for (const look of [snapshotStatus(tool, path), hashKv(tool, path, 0)])
+      for (const look of [readSnapshotStatus(tool, path), computeOfflineHashKv(tool, path, 0)])
         expect(await look.catch((e: unknown) => e)).toMatchObject({ message: text, exitCode: 1 });
     }
     store(disk, '/cut.db', (await snapshotOf(sample)).subarray(0, 9000));
-    const error = (await snapshotStatus(tool, '/cut.db').catch((e: unknown) => e)) as OfflineError;
-    expect(error).toBeInstanceOf(OfflineError);
+    const error = (await readSnapshotStatus(tool, '/cut.db').catch((e: unknown) => e)) as OfflineToolError;
+    expect(error).toBeInstanceOf(OfflineToolError);
     expect(error.message).toContain('/cut.db');
   });
 });
@@ -85,7 +85,7 @@ describe('hashkv', () => {
   it('is the hash of the definition at every revision, with and without compaction', async () => {
     for (let seed = 1; seed <= 6; seed++) {
       const random = new SeededRandom(seed);
-      const rows: Row[] = [];
+      const rows: RevisionRow[] = [];
       const live = new Set<string>();
       for (let main = 2; main < 60; main++)
         for (let sub = 0; sub <= below(random, 3); sub++) {
@@ -101,10 +101,10 @@ describe('hashkv', () => {
       const compactRev = [undefined, 2, 20, 40, 59, 30][seed - 1];
       // A compaction has removed what nobody sees any more; half of it, when it was cut off.
       const half = seed === 6;
-      const gone = (row: Row): boolean => {
+      const gone = (row: RevisionRow): boolean => {
         if (compactRev === undefined || row.main > compactRev || (half && row.main > compactRev / 2)) return false;
-        const key = Buffer.from(keyValueFields(row.value).key).toString('latin1');
-        const newest = rows.findLast((r) => r.main <= compactRev && Buffer.from(keyValueFields(r.value).key).toString('latin1') === key);
+        const key = Buffer.from(readKeyValueFields(row.value).key).toString('latin1');
+        const newest = rows.findLast((r) => r.main <= compactRev && Buffer.from(readKeyValueFields(r.value).key).toString('latin1') === key);
         return newest !== row || (row.tombstone && row.main !== compactRev);
       };
       const left = rows.filter((r) => !gone(r));
@@ -112,8 +112,8 @@ describe('hashkv', () => {
         compactRev === undefined
           ? []
           : [
-              [utf8('finishedCompactRev'), revisionKey(half ? 5 : compactRev, 0)],
-              [utf8('scheduledCompactRev'), revisionKey(compactRev, 0)],
+              [utf8Bytes('finishedCompactRev'), encodeRevisionKey(half ? 5 : compactRev, 0)],
+              [utf8Bytes('scheduledCompactRev'), encodeRevisionKey(compactRev, 0)],
             ];
       const content: Content = { rows: left, entries: { meta } };
       const disk = newDisk();
@@ -121,22 +121,22 @@ describe('hashkv', () => {
       const tool = toolOn(disk);
       const sound = half ? rows.filter((r) => !gone(r) && !(r.main <= 30 && isDead(r, rows))) : left;
       for (let rev = compactRev ?? 1; rev < 60; rev++)
-        expect(await hashKv(tool, '/s.db', rev)).toMatchObject({
+        expect(await computeOfflineHashKv(tool, '/s.db', rev)).toMatchObject({
           hash: hashKvOf(sound, rev, compactRev ?? -1),
           hashRevision: rev,
           compactRevision: compactRev ?? -1,
         });
-      expect((await hashKv(tool, '/s.db', 0)).hashRevision).toBe(59);
+      expect((await computeOfflineHashKv(tool, '/s.db', 0)).hashRevision).toBe(59);
       if (compactRev !== undefined && compactRev > 2)
-        await expect(hashKv(tool, '/s.db', compactRev - 1)).rejects.toThrow('mvcc: required revision has been compacted');
-      await expect(hashKv(tool, '/s.db', 60)).rejects.toThrow('mvcc: required revision is a future revision');
+        await expect(computeOfflineHashKv(tool, '/s.db', compactRev - 1)).rejects.toThrow('mvcc: required revision has been compacted');
+      await expect(computeOfflineHashKv(tool, '/s.db', 60)).rejects.toThrow('mvcc: required revision is a future revision');
     }
   });
 
   /** What a compaction at 30 removes. */
-  function isDead(row: Row, rows: readonly Row[]): boolean {
-    const key = Buffer.from(keyValueFields(row.value).key).toString('latin1');
-    const newest = rows.findLast((r) => r.main <= 30 && Buffer.from(keyValueFields(r.value).key).toString('latin1') === key);
+  function isDead(row: RevisionRow, rows: readonly RevisionRow[]): boolean {
+    const key = Buffer.from(readKeyValueFields(row.value).key).toString('latin1');
+    const newest = rows.findLast((r) => r.main <= 30 && Buffer.from(readKeyValueFields(r.value).key).toString('latin1') === key);
     return newest !== row || (row.tombstone && row.main !== 30);
   }
 
@@ -146,9 +146,9 @@ describe('hashkv', () => {
     const tool = toolOn(disk);
     await restoreSnapshot(tool, restoreDefaults);
     const before = tree(disk, '/');
-    const hash = await hashKv(tool, '/s.db', 0);
+    const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     expect(hash).toMatchObject({ hashRevision: 6, compactRevision: 3, hash: hashKvOf(sample.rows, 6, 3) });
-    expect(await hashKv(tool, '/out', 0)).toEqual(hash);
+    expect(await computeOfflineHashKv(tool, '/out', 0)).toEqual(hash);
     expect(tree(disk, '/')).toEqual(before);
   });
 
@@ -158,7 +158,7 @@ describe('hashkv', () => {
     const tool = toolOn(disk);
     await restoreSnapshot(tool, restoreDefaults);
     const lock = disk.lock('/out/member/lock');
-    await expect(hashKv(tool, '/out', 0)).rejects.toThrow('timeout');
+    await expect(computeOfflineHashKv(tool, '/out', 0)).rejects.toThrow('timeout');
     // Freed after it was found taken three times, however long that takes.
     let looks = 0;
     const take = disk.lock.bind(disk);
@@ -166,7 +166,7 @@ describe('hashkv', () => {
       if (++looks === 4) lock?.release();
       return take(path);
     };
-    expect((await hashKv({ ...tool, lockTimeoutMs: 0 }, '/out', 0)).hashRevision).toBe(6);
+    expect((await computeOfflineHashKv({ ...tool, lockTimeoutMs: 0 }, '/out', 0)).hashRevision).toBe(6);
     expect(looks).toBe(4);
   });
 });
@@ -184,7 +184,7 @@ describe('an overlay', () => {
     file.write(Buffer.alloc(500, 0xab), file.size());
     for (const name of disk.list(dir)) if (!name.endsWith('.seg')) disk.unlink(`${dir}/${name}`);
     const before = tree(disk, '/out');
-    expect((await hashKv(tool, '/out', 0)).hash).toBe(hashKvOf(sample.rows, 6, 3));
+    expect((await computeOfflineHashKv(tool, '/out', 0)).hash).toBe(hashKvOf(sample.rows, 6, 3));
     expect(tree(disk, '/out')).toEqual(before);
     const backend = openAt(disk, dir);
     backend.abandon();
@@ -238,8 +238,8 @@ describe('an overlay', () => {
 describe('a key table', () => {
   it('numbers keys as a map would', () => {
     const random = new SeededRandom(3);
-    const table = new KeyTable();
-    const numbers = new KeyNumbers();
+    const table = new KeyInternTable();
+    const numbers = new PerKeyNumberArray();
     const model = new Map<string, number>();
     for (let i = 0; i < 30_000; i++) {
       const key = Buffer.from(`k${below(random, 12_000)}`.padEnd(below(random, 10_000) === 0 ? 5_000_000 : 0, 'x'));

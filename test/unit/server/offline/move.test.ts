@@ -2,20 +2,20 @@
 import { describe, expect, it } from 'vitest';
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { encodeConfChangeV2 } from '../../../../src/raft/confchange/codec.ts';
 import { type ConfState, ConfChangeTransition, ConfChangeType, emptyConfState, type Entry, EntryType } from '../../../../src/raft/types.ts';
-import { dataPaths, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import { resolveDataDirPaths, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { decodeMember, encodeMemberContext } from '../../../../src/server/membership/member-json.ts';
-import { v2Snapshot } from '../../../../src/server/membership/v2-snapshot.ts';
-import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
+import { encodeV2StoreSnapshot } from '../../../../src/server/membership/v2-snapshot.ts';
+import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
 import { migrateFromEtcd, migrateToEtcd, readRaftState } from '../../../../src/server/offline/move.ts';
-import { hasFormerRequests } from '../../../../src/server/offline/short-log.ts';
-import type { Progress } from '../../../../src/server/offline/tool.ts';
+import { walHasV2Requests } from '../../../../src/server/offline/short-log.ts';
+import type { OfflineToolProgress } from '../../../../src/server/offline/tool.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
@@ -84,7 +84,7 @@ describe('who votes', () => {
     4: promotion(b),
     // Refused when they were applied: one that is there is not added again, and d never became a member.
     5: added(c),
-    6: change(ConfChangeType.ConfChangeAddNode, c, utf8('x')),
+    6: change(ConfChangeType.ConfChangeAddNode, c, utf8Bytes('x')),
     7: change(ConfChangeType.ConfChangeAddLearnerNode, a),
     8: added(d),
     9: promotion(c),
@@ -201,14 +201,14 @@ describe('the database', () => {
     const disk = newDisk();
     const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
     await etcdAt(disk, '/e', { index: 2, rows: large }, { terms });
-    const told: Progress[] = [];
+    const told: OfflineToolProgress[] = [];
     // Each look at the clock finds the time of a slice used up.
     let now = 0;
     const hurried = Object.assign(Object.create(clock) as RealClock, {
       mono: () => (now += 100),
       defer: (fn: () => void) => void setImmediate(fn),
     });
-    const tool = { ...toolOn(disk), lockTimeoutMs: 0, clock: hurried, progress: (p: Progress) => told.push(p) };
+    const tool = { ...toolOn(disk), lockTimeoutMs: 0, clock: hurried, progress: (p: OfflineToolProgress) => told.push(p) };
     await migrateFromEtcd(tool, fromEtcd);
     const totalBytes = load(disk, '/e/member/snap/db').length;
     const sizes = large.map((row) => row.value.length);
@@ -224,7 +224,7 @@ describe('a stopped member’s directory', () => {
     await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow('/e is a data directory of etcd already');
     disk.mkdir('/e/member/snap/db.store', 0o700);
     expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ rows: 2, revision: 3, consistentIndex: 5 });
-    expect(await hashKv(toolOn(disk), '/n', 0)).toEqual(await hashKv(toolOn(disk), '/e', 0));
+    expect(await computeOfflineHashKv(toolOn(disk), '/n', 0)).toEqual(await computeOfflineHashKv(toolOn(disk), '/e', 0));
   });
 
   it('is copied with its certificates, all of its log and the snapshots, and with nothing else', async () => {
@@ -232,9 +232,9 @@ describe('a stopped member’s directory', () => {
     const large = { Type: EntryType.EntryNormal, Data: Buffer.alloc(70_000, 'x') };
     await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots, holding: { 3: large }, segmentBytes: 65_536 });
     disk.mkdir('/e/fixtures/peer', 0o700);
-    store(disk, '/e/fixtures/peer/cert.pem', utf8('certificate'));
+    store(disk, '/e/fixtures/peer/cert.pem', utf8Bytes('certificate'));
     for (const other of ['0000000000000001-0000000000000001.snap.broken', '0000000000000001.snap.db', 'tmp-1'])
-      store(disk, `/e/member/snap/${other}`, utf8('other'));
+      store(disk, `/e/member/snap/${other}`, utf8Bytes('other'));
     const from = tree(disk, '/e');
     const segments = disk.list('/e/member/wal').filter((name) => name.endsWith('.wal'));
     expect(segments.length).toBe(2);
@@ -257,12 +257,12 @@ describe('a stopped member’s directory', () => {
     await etcdAt(disk, '/old', { index: 5, rows }, { terms, snapshots, holding: { 4: former } });
     disk.mkdir('/old/member/snap/db.store', 0o700);
     disk.settle();
-    const hash = await hashKv(tool, '/e', 0);
+    const hash = await computeOfflineHashKv(tool, '/e', 0);
     const sound = async (dataDir: string, walDir: string): Promise<void> => {
       disk.crash();
-      const paths = dataPaths({ dataDir, walDir });
+      const paths = resolveDataDirPaths({ dataDir, walDir });
       expect(readRaftState(tool, paths).wal.lastIndex).toBe(8);
-      expect(await hashKv(tool, dataDir, 0)).toEqual(hash);
+      expect(await computeOfflineHashKv(tool, dataDir, 0)).toEqual(hash);
       openDataDir(disk, paths, silentLog).release();
     };
     await migrateFromEtcd(tool, { ...fromEtcd, to: '/n/', toWalDir: '/w/' });
@@ -278,11 +278,11 @@ describe('a stopped member’s directory', () => {
     const tool = toolOn(disk);
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
     disk.mkdir('/e/fixtures/peer', 0o700);
-    store(disk, '/e/fixtures/peer/cert.pem', utf8('PEM'));
+    store(disk, '/e/fixtures/peer/cert.pem', utf8Bytes('PEM'));
     disk.settle();
     await migrateFromEtcd(tool, { ...fromEtcd, to: '/a/b/n', toWalDir: '/x/y/w' });
     disk.crash();
-    expect(readRaftState(tool, dataPaths({ dataDir: '/a/b/n', walDir: '/x/y/w' })).wal.lastIndex).toBe(8);
+    expect(readRaftState(tool, resolveDataDirPaths({ dataDir: '/a/b/n', walDir: '/x/y/w' })).wal.lastIndex).toBe(8);
     expect(Object.keys(tree(disk, '/a/b/n'))).toContain('/a/b/n/fixtures/peer/cert.pem');
   });
 
@@ -290,7 +290,7 @@ describe('a stopped member’s directory', () => {
     const disk = newDisk();
     const notes = ['forced-out', 'sole-by-choice', 'others-ran', 'split-off', 'gone-on-without', 'wal/entries-lost'];
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
-    for (const name of notes) store(disk, `/e/member/${name}`, utf8(name));
+    for (const name of notes) store(disk, `/e/member/${name}`, utf8Bytes(name));
     await migrateFromEtcd(toolOn(disk), fromEtcd);
     await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' });
     for (const dir of ['/n', '/again'])
@@ -319,14 +319,14 @@ describe('the log', () => {
       { index: 4, term: 2 },
     ];
     await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots: known });
-    const paths = dataPaths({ dataDir: '/e', walDir: '' });
+    const paths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
     const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log: silentLog });
     // Without a record in the log they are nothing.
     for (const place of [
       { index: 5, term: 2 },
       { index: 4, term: 3 },
     ])
-      snapshotter.saveSync({ metadata: { ...place, confState: emptyConfState() }, data: utf8('{}') });
+      snapshotter.saveSync({ metadata: { ...place, confState: emptyConfState() }, data: utf8Bytes('{}') });
     const found = readRaftState(toolOn(disk), paths);
     expect([found.snapshotIndex, found.snapshotTerm, found.snapshot?.metadata?.index]).toEqual([4, 2, 4]);
     expect(found.wal.entries.map((e) => e.Index)).toEqual([5, 6, 7, 8]);
@@ -358,7 +358,7 @@ describe('the log', () => {
       bytes.fill(0xff, 100, 200);
       store(disk, old, bytes);
     }
-    expect(readRaftState(toolOn(disk), dataPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({ snapshotIndex: 12 });
+    expect(readRaftState(toolOn(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({ snapshotIndex: 12 });
     await migrateFromEtcd(toolOn(disk), { ...fromEtcd, to: '/n' });
     await migrateToEtcd(toolOn(disk), { dataDir: '/n', ...plain, to: '/back' });
     // etcd reads all segments at each start.
@@ -403,7 +403,7 @@ describe('requests of the former API', () => {
     ['changes the membership', [0x08, 1, 0x12, 3], EntryConfChange, false],
   ])('an entry that %s', (_, bytes, Type, former) => {
     const entries = [{ Type, Term: 1, Index: 7, Data: Uint8Array.from(bytes) }];
-    expect([6, 7, 8].map((index) => hasFormerRequests({ entries }, index))).toEqual([false, former, former]);
+    expect([6, 7, 8].map((index) => walHasV2Requests({ entries }, index))).toEqual([false, former, former]);
   });
 
   it.each([undefined, '3.6.0'])('leave a log that begins behind them, at the store (cluster version %s)', async (cluster) => {
@@ -415,12 +415,12 @@ describe('requests of the former API', () => {
     await etcdAt(disk, '/e', stored, { terms, snapshots, holding: { 4: former }, commit: 3 });
     disk.mkdir('/e/member/snap/db.store', 0o700);
     expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ consistentIndex: 4, rows: 2 });
-    const paths = dataPaths({ dataDir: '/n', walDir: '' });
+    const paths = resolveDataDirPaths({ dataDir: '/n', walDir: '' });
     const { wal, snapshot } = readRaftState(toolOn(disk), paths);
     const confState = { ...emptyConfState(), voters: [a], learners: [c] };
     expect(snapshot?.metadata).toEqual({ index: 4, term: 2, confState });
     expect(Buffer.from(snapshot?.data ?? []).toString()).toBe(
-      Buffer.from(v2Snapshot({ members, removed: [15n], version: cluster })).toString(),
+      Buffer.from(encodeV2StoreSnapshot({ members, removed: [15n], version: cluster })).toString(),
     );
     expect(wal.entries.map((e) => [e.Index, e.Term])).toEqual([
       [5, 3],

@@ -1,6 +1,6 @@
 // Names, folders and jobs on a disk that keeps its changes to itself; what files hold is compared with a real one in inspect.test.ts.
 import { beforeEach, expect, it } from 'vitest';
-import { utf8, utf8Text } from '../../../../src/base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import type { DiskError } from '../../../../src/base/disk.ts';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
@@ -13,8 +13,8 @@ let overlay: OverlayDisk;
 beforeEach(() => {
   base = newDisk();
   base.mkdir('/d/e', 0o750);
-  store(base, '/d/a', utf8('below'));
-  store(base, '/d/e/f', utf8('deep'));
+  store(base, '/d/a', utf8Bytes('below'));
+  store(base, '/d/e/f', utf8Bytes('deep'));
   overlay = new OverlayDisk(base, new RealClock());
 });
 
@@ -34,9 +34,9 @@ it('folders are those below and those made here', () => {
   overlay.mkdir('/new');
   expect(overlay.stat('/new')).toEqual({ bytes: 0, isDirectory: true, mode: 0o700 });
   expect(overlay.list('/new')).toEqual([]);
-  store(overlay, '/new/b', utf8('here'));
-  store(overlay, '/new/a', utf8('here'));
-  store(overlay, '/d/b', utf8('here'));
+  store(overlay, '/new/b', utf8Bytes('here'));
+  store(overlay, '/new/a', utf8Bytes('here'));
+  store(overlay, '/d/b', utf8Bytes('here'));
   expect([overlay.list('/new'), overlay.list('/d')]).toEqual([
     ['a', 'b'],
     ['a', 'b', 'e'],
@@ -56,8 +56,8 @@ it('a file that is there is not made anew, and one that is not is not opened', (
   expect(codeOf(() => overlay.open('/d/x', { write: true }))).toBe('ENOENT');
   expect(codeOf(() => overlay.open('/d/e', { write: true }))).toBe('EISDIR');
   expect(codeOf(() => overlay.rename('/d/x', '/d/y'))).toBe('ENOENT');
-  overlay.open('/d/x', { write: true, create: true, exclusive: true }).write(utf8('x'), 0);
-  overlay.open('/d/a', { write: true, create: true }).write(utf8('B'), 0);
+  overlay.open('/d/x', { write: true, create: true, exclusive: true }).write(utf8Bytes('x'), 0);
+  overlay.open('/d/a', { write: true, create: true }).write(utf8Bytes('B'), 0);
   expect(utf8Text(load(overlay, '/d/a'))).toBe('Below');
   overlay.open('/d/a', { write: true, truncate: true });
   expect([overlay.stat('/d/a')?.bytes, base.stat('/d/a')?.bytes]).toEqual([0, 5]);
@@ -67,7 +67,7 @@ it('a thread does its jobs at once and tells of them later, the first error of e
   const thread = overlay.thread();
   const file = overlay.open('/d/a', { write: true });
   const told: unknown[] = [];
-  thread.submit([{ kind: 'write', file, bytes: utf8('X'), position: 0 }], (error, syncMs) => told.push(error, syncMs));
+  thread.submit([{ kind: 'write', file, bytes: utf8Bytes('X'), position: 0 }], (error, syncMs) => told.push(error, syncMs));
   const done = new Promise<void>((resolve) =>
     thread.submit(
       [

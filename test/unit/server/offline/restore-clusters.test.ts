@@ -1,13 +1,13 @@
 // What a restore is asked for: members with several addresses, directories by default, revisions beyond those of the snapshot.
 import { beforeEach, expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { idText, memberId } from '../../../../src/server/membership/ids.ts';
+import { formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
-import { v2Snapshot } from '../../../../src/server/membership/v2-snapshot.ts';
+import { encodeV2StoreSnapshot } from '../../../../src/server/membership/v2-snapshot.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import type { Progress } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolProgress } from '../../../../src/server/offline/tool.ts';
 import { parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
@@ -27,7 +27,7 @@ it.each([
     initialCluster,
     initialAdvertisePeerUrls: peerUrls.toReversed().join(','),
   });
-  const own = { id: memberId({ peerUrls, clusterToken: 'token' }), name: 'm1', peerUrls, clientUrls: [], isLearner: false };
+  const own = { id: computeMemberId({ peerUrls, clusterToken: 'token' }), name: 'm1', peerUrls, clientUrls: [], isLearner: false };
   expect(restored.memberId).toBe(own.id);
   const backend = openAt(disk, '/out/member/snap/db');
   expect((contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value))).toEqual([own]);
@@ -35,7 +35,7 @@ it.each([
   // Members tell their names when they start.
   const snapshotter = new Snapshotter({ disk, dir: '/out/member/snap', log: silentLog });
   const snapshot = snapshotter.load(snapshotter.names()[0]!);
-  const data = v2Snapshot({ members: [{ ...own, name: '' }], removed: [], version: undefined });
+  const data = encodeV2StoreSnapshot({ members: [{ ...own, name: '' }], removed: [], version: undefined });
   expect(Buffer.from(snapshot?.data ?? []).equals(data)).toBe(true);
 });
 
@@ -48,8 +48,8 @@ it('a directory that is not named is that of the member’s name; an empty one m
 });
 
 it.each(['token', 'another'])('says that a member of several gets its former id, with the token %s', async (initialClusterToken) => {
-  const former = memberId({ peerUrls: restoreDefaults.initialAdvertisePeerUrls.split(','), clusterToken: 'token' });
-  const members = [former, 7n].map((id): [Uint8Array, Uint8Array] => [utf8(idText(id)), utf8('{}')]);
+  const former = computeMemberId({ peerUrls: restoreDefaults.initialAdvertisePeerUrls.split(','), clusterToken: 'token' });
+  const members = [former, 7n].map((id): [Uint8Array, Uint8Array] => [utf8Bytes(formatIdAsHex(id)), utf8Bytes('{}')]);
   store(disk, '/s.db', await snapshotOf({ rows: [], entries: { members } }));
   const told: string[] = [];
   const log = { ...silentLog, warn: (message: string) => told.push(message) };
@@ -69,13 +69,13 @@ it('an empty store that is bumped beyond revision 1 has a row there', async () =
 it('compactions that were begun stay as they are without a bump', async () => {
   await restoreSnapshot(toolOn(disk), restoreDefaults);
   const backend = openAt(disk, '/out/member/snap/db');
-  const at = (name: string): number | undefined => parseRevisionKey(backend.get('meta', utf8(name)) ?? new Uint8Array(0))?.main;
+  const at = (name: string): number | undefined => parseRevisionKey(backend.get('meta', utf8Bytes(name)) ?? new Uint8Array(0))?.main;
   expect([at('scheduledCompactRev'), at('finishedCompactRev')]).toEqual([3, 3]);
   backend.abandon();
 });
 
 it('the progress is told: what was looked at, then what was copied', async () => {
-  const told: Progress[] = [];
+  const told: OfflineToolProgress[] = [];
   let now = 0;
   const tool = toolOn(disk);
   // Each look at the clock finds the time of a slice used up.

@@ -1,17 +1,17 @@
 // Snapshot files become data directories: content, membership, the raft log, refusals, and crashes in the middle.
 import { describe, expect, it } from 'vitest';
 import { AlarmMember, AlarmType, Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { changeOf } from '../../../../src/raft/confchange/codec.ts';
-import { DataDirBusy, dataPaths, DataRefused, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
-import { clusterId, idText, memberId } from '../../../../src/server/membership/ids.ts';
+import { decodeConfChangeEntry } from '../../../../src/raft/confchange/codec.ts';
+import { DataDirLockedError, resolveDataDirPaths, UnusableDataError, openDataDir } from '../../../../src/server/bootstrap/data-dir.ts';
+import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
-import { OfflineError } from '../../../../src/server/offline/errors.ts';
-import { beginDataDir } from '../../../../src/server/offline/new-data-dir.ts';
-import { restoreSnapshot, type RestoreOptions } from '../../../../src/server/offline/restore.ts';
+import { OfflineToolError } from '../../../../src/server/offline/errors.ts';
+import { createIncompleteDataDir } from '../../../../src/server/offline/new-data-dir.ts';
+import { restoreSnapshot, type SnapshotRestoreOptions } from '../../../../src/server/offline/restore.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
@@ -25,33 +25,33 @@ async function prepared(content = sample): Promise<{ disk: ReturnType<typeof new
   return { disk, tool: toolOn(disk) };
 }
 
-async function problem(options: Partial<RestoreOptions>, change?: (file: Buffer) => Buffer): Promise<OfflineError> {
+async function problem(options: Partial<SnapshotRestoreOptions>, change?: (file: Buffer) => Buffer): Promise<OfflineToolError> {
   const { disk, tool } = await prepared();
   if (change !== undefined) store(disk, '/s.db', change(load(disk, '/s.db')));
   const error = await restoreSnapshot(tool, { ...restoreDefaults, ...options }).catch((e: unknown) => e);
-  expect(error).toBeInstanceOf(OfflineError);
-  return error as OfflineError;
+  expect(error).toBeInstanceOf(OfflineToolError);
+  return error as OfflineToolError;
 }
 
 describe('restore', () => {
   it('keeps history, leases, users and versions; members and raft position are new', async () => {
     const { disk, tool } = await prepared();
     const restored = await restoreSnapshot(tool, restoreDefaults);
-    const own = memberId({ peerUrls: ['http://10.0.0.1:2380'], clusterToken: 'token' });
-    expect(restored).toMatchObject({ dataDir: '/out', memberId: own, clusterId: clusterId([own]), rows: 7, revision: 6 });
+    const own = computeMemberId({ peerUrls: ['http://10.0.0.1:2380'], clusterToken: 'token' });
+    expect(restored).toMatchObject({ dataDir: '/out', memberId: own, clusterId: computeClusterId([own]), rows: 7, revision: 6 });
 
     const backend = openAt(disk, '/out/member/snap/db');
     const got = contentOfBackend(backend);
     expect(plain({ rows: got.rows, entries: {} })).toEqual(plain({ rows: sample.rows, entries: {} }));
     for (const bucket of ['auth', 'authUsers', 'cluster', 'lease'] as const) expect(got.entries[bucket]).toEqual(sample.entries[bucket]);
     expect(got.entries.members?.map(([key, value]) => [Buffer.from(key).toString(), decodeMember(value)])).toEqual([
-      [idText(own), { id: own, name: 'm1', peerUrls: ['http://10.0.0.1:2380'], clientUrls: [], isLearner: false }],
+      [formatIdAsHex(own), { id: own, name: 'm1', peerUrls: ['http://10.0.0.1:2380'], clientUrls: [], isLearner: false }],
     ]);
     expect(got.entries.members_removed).toEqual([]);
     expect(backend.consistentIndex).toBe(1);
     expect(backend.consistentTerm).toBe(1);
     expect(backend.confState?.voters).toEqual([own]);
-    expect(backend.get('meta', utf8('storageVersion'))).toEqual(Buffer.from('3.7.0'));
+    expect(backend.get('meta', utf8Bytes('storageVersion'))).toEqual(Buffer.from('3.7.0'));
     expect(backend.leaseKeys(77n).map((k) => Buffer.from(k).toString())).toEqual(['b']);
     backend.abandon();
   });
@@ -61,12 +61,12 @@ describe('restore', () => {
     const alarms = [alarm(AlarmType.NOSPACE), alarm(AlarmType.CORRUPT)];
     for (const wasDamaged of [false, true]) {
       const meta = [...(sample.entries.meta ?? [])];
-      if (wasDamaged) meta.push([utf8('tsetcdDamagedRows'), utf8('1')]);
+      if (wasDamaged) meta.push([utf8Bytes('tsetcdDamagedRows'), utf8Bytes('1')]);
       meta.sort(([a], [b]) => Buffer.compare(a, b));
       const { disk, tool } = await prepared({ ...sample, entries: { ...sample.entries, alarm: alarms, meta } });
       const restored = await restoreSnapshot(tool, restoreDefaults);
       const backend = openAt(disk, '/out/member/snap/db');
-      expect(backend.get('meta', utf8('tsetcdDamagedRows'))).toBeUndefined();
+      expect(backend.get('meta', utf8Bytes('tsetcdDamagedRows'))).toBeUndefined();
       const kinds = backend.entries('alarm').map(([key]) => AlarmMember.decode(key).alarm);
       expect(kinds).toEqual(wasDamaged ? [AlarmType.NOSPACE] : [AlarmType.NOSPACE, AlarmType.CORRUPT]);
       expect(restored.alarms).toEqual(kinds);
@@ -90,18 +90,18 @@ describe('restore', () => {
           initialAdvertisePeerUrls: url,
         }),
       );
-    const ids = urls.map((u) => memberId({ peerUrls: [u], clusterToken: 'token' })).sort((a, b) => (a < b ? -1 : 1));
+    const ids = urls.map((u) => computeMemberId({ peerUrls: [u], clusterToken: 'token' })).sort((a, b) => (a < b ? -1 : 1));
     for (const [i, result] of results.entries()) {
       const wal = readWal(disk, i === 2 ? '/wal2' : `/out${i}/member/wal`, { index: 3, term: 1 });
-      expect(Metadata.decode(wal.metadata)).toMatchObject({ NodeID: result.memberId, ClusterID: clusterId(ids) });
+      expect(Metadata.decode(wal.metadata)).toMatchObject({ NodeID: result.memberId, ClusterID: computeClusterId(ids) });
       expect(wal.hardState).toEqual({ term: 1, vote: ids[0], commit: 3 });
       expect(wal.snapshots.at(-1)).toMatchObject({ index: 3, term: 1, confState: { voters: ids } });
       const whole = readWal(disk, i === 2 ? '/wal2' : `/out${i}/member/wal`, { index: 0, term: 0 });
-      expect(whole.entries.map((e) => changeOf(e)?.changes[0]?.nodeId)).toEqual(ids);
+      expect(whole.entries.map((e) => decodeConfChangeEntry(e)?.changes[0]?.nodeId)).toEqual(ids);
       const snapshotter = new Snapshotter({ disk, dir: `/out${i}/member/snap`, log: silentLog });
       const snapshot = snapshotter.load(snapshotter.names()[0]!);
       expect(snapshot?.metadata).toMatchObject({ index: 3, term: 1, confState: { voters: ids } });
-      expect(Buffer.from(snapshot?.data ?? []).toString()).toContain(`/0/members/${idText(result.memberId)}/raftAttributes`);
+      expect(Buffer.from(snapshot?.data ?? []).toString()).toContain(`/0/members/${formatIdAsHex(result.memberId)}/raftAttributes`);
     }
     expect(new Set(results.map((r) => r.memberId)).size).toBe(3);
     expect(disk.stat('/out2/member/wal')).toBeUndefined();
@@ -115,10 +115,10 @@ describe('restore', () => {
     const { rows } = contentOfBackend(backend);
     expect(rows.at(-1)).toMatchObject({ main: 1_000_000_006, sub: 0, tombstone: false, value: Buffer.alloc(0) });
     expect(backend.lastMain).toBe(1_000_000_006);
-    const scheduled = Buffer.from(backend.get('meta', utf8('scheduledCompactRev')) ?? []);
+    const scheduled = Buffer.from(backend.get('meta', utf8Bytes('scheduledCompactRev')) ?? []);
     expect(scheduled.readBigUInt64BE(0)).toBe(1_000_000_006n);
     expect(scheduled.length).toBe(17);
-    expect(Buffer.from(backend.get('meta', utf8('finishedCompactRev')) ?? []).readBigUInt64BE(0)).toBe(3n);
+    expect(Buffer.from(backend.get('meta', utf8Bytes('finishedCompactRev')) ?? []).readBigUInt64BE(0)).toBe(3n);
     backend.abandon();
   });
 
@@ -202,23 +202,23 @@ describe('restore', () => {
     disk.mkdir('/wal', 0o700);
     await expect(restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/o2', walDir: '/wal' })).rejects.toThrow('wal-dir "/wal" exists');
     // A server takes none of it.
-    expect(() => openDataDir(disk, dataPaths({ dataDir: '/out', walDir: '' }), silentLog)).toThrow(DataRefused);
+    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog)).toThrow(UnusableDataError);
   });
 });
 
 it('a directory into which a restore is running is neither served nor called a remainder', async () => {
   const { disk, tool } = await prepared();
-  const { complete, release } = beginDataDir(disk, '/out', '');
-  const open = (): unknown => openDataDir(disk, dataPaths({ dataDir: '/out', walDir: '' }), silentLog);
-  expect(open).toThrow(DataDirBusy);
-  expect(() => beginDataDir(disk, '/out', '')).toThrow(OfflineError);
+  const { complete, release } = createIncompleteDataDir(disk, '/out', '');
+  const open = (): unknown => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog);
+  expect(open).toThrow(DataDirLockedError);
+  expect(() => createIncompleteDataDir(disk, '/out', '')).toThrow(OfflineToolError);
   const hint = expect.stringContaining('wait until that has ended') as string;
   await expect(restoreSnapshot(tool, restoreDefaults)).rejects.toMatchObject({ hint });
   release();
-  expect(open).toThrow(DataRefused);
+  expect(open).toThrow(UnusableDataError);
   complete();
   // It began to be used after the check that it is empty.
-  expect(() => beginDataDir(disk, '/out', '')).toThrow('not empty');
+  expect(() => createIncompleteDataDir(disk, '/out', '')).toThrow('not empty');
   expect(open).not.toThrow();
 });
 
@@ -278,7 +278,7 @@ describe('a crash in the middle of a restore', () => {
 
   /** @returns whether the directory is whole. */
   function check(disk: SimDisk, mustBeWhole: boolean): boolean {
-    const paths = dataPaths({ dataDir: '/out', walDir: '' });
+    const paths = resolveDataDirPaths({ dataDir: '/out', walDir: '' });
     // Nothing of the member is there: a start would find an empty directory, as before.
     if (disk.stat(paths.snapDir) === undefined || disk.list(paths.snapDir).length === 0) {
       expect(mustBeWhole).toBe(false);
@@ -287,7 +287,7 @@ describe('a crash in the middle of a restore', () => {
     try {
       openDataDir(disk, paths, silentLog).release();
     } catch (error) {
-      expect(error).toBeInstanceOf(DataRefused);
+      expect(error).toBeInstanceOf(UnusableDataError);
       expect(mustBeWhole).toBe(false);
       return false;
     }

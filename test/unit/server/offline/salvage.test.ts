@@ -1,18 +1,18 @@
 // One damaged row costs one row: tools with a salvage take over the rest, and name what they left out; without it they say what to do.
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../../../src/base/disk.ts';
-import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
+import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
 import { migrateFromEtcd, migrateToEtcd } from '../../../../src/server/offline/move.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { Salvage } from '../../../../src/server/offline/salvage.ts';
-import { snapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
-import type { Tool } from '../../../../src/server/offline/tool.ts';
-import type { Row } from '../../../../src/store/backend.ts';
+import { SkippedCorruptionReporter } from '../../../../src/server/offline/salvage.ts';
+import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { trailerRecordBytes } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
 
-const rows: readonly Row[] = Array.from({ length: 400 }, (_, i) => put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)));
+const rows: readonly RevisionRow[] = Array.from({ length: 400 }, (_, i) => put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)));
 const plain = { walDir: '', toWalDir: '' };
 
 /** Changes the file below `dir` that holds `text`, in the middle of that. */
@@ -30,13 +30,13 @@ function spoil(disk: Disk, dir: string, text: string, change = (byte: number) =>
   throw new Error(`nobody holds ${text}`);
 }
 
-async function restored(): Promise<{ disk: ReturnType<typeof newDisk>; tool: Tool; salvaging: () => Tool; lines: string[] }> {
+async function restored(): Promise<{ disk: ReturnType<typeof newDisk>; tool: OfflineToolContext; salvaging: () => OfflineToolContext; lines: string[] }> {
   const disk = newDisk();
   store(disk, '/s.db', await snapshotOf({ rows: [...rows], entries: sample.entries }));
   const tool = toolOn(disk);
   await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
   const lines: string[] = [];
-  return { disk, tool, salvaging: () => ({ ...tool, salvage: new Salvage((line) => lines.push(line)) }), lines };
+  return { disk, tool, salvaging: () => ({ ...tool, salvage: new SkippedCorruptionReporter((line) => lines.push(line)) }), lines };
 }
 
 function keysIn(disk: Disk, dir: string): number[] {
@@ -55,8 +55,8 @@ describe('a store with a damaged row', () => {
     const path = '/ts/member/snap/db';
     const again = { ...restoreDefaults, path, skipHashCheck: true };
     for (const work of [
-      () => hashKv(tool, '/ts', 0),
-      () => snapshotStatus(tool, '/ts'),
+      () => computeOfflineHashKv(tool, '/ts', 0),
+      () => readSnapshotStatus(tool, '/ts'),
       () => restoreSnapshot(tool, { ...again, dataDir: '/no' }),
       () => migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/none' }),
     ])
@@ -72,9 +72,9 @@ describe('a store with a damaged row', () => {
     await migrateToEtcd(salvaging(), { dataDir: '/ts', ...plain, to: '/etcd' });
     await migrateFromEtcd(tool, { dataDir: '/etcd', ...plain, to: '/back' });
     expect(keysIn(disk, '/back/member/snap/db')).toEqual(without);
-    expect((await snapshotStatus(salvaging(), '/ts')).totalKey).toBe(398);
-    const hash = await hashKv(salvaging(), '/ts', 0);
-    expect(await hashKv(tool, '/new', 0)).toEqual(hash);
+    expect((await readSnapshotStatus(salvaging(), '/ts')).totalKey).toBe(398);
+    const hash = await computeOfflineHashKv(salvaging(), '/ts', 0);
+    expect(await computeOfflineHashKv(tool, '/new', 0)).toEqual(hash);
     // Each tool names each damage once.
     expect(lines.length).toBe(8);
   });
@@ -99,9 +99,9 @@ describe('a store whose log has to be replayed', () => {
     for (const name of disk.list('/d/db')) if (!name.endsWith('.seg')) disk.unlink(`/d/db/${name}`);
     spoil(disk, '/d/db', 'value 100 ', change, shift);
     const tool = toolOn(disk);
-    await expect(snapshotStatus(tool, '/d/db')).rejects.toThrow('--skip-corrupt');
+    await expect(readSnapshotStatus(tool, '/d/db')).rejects.toThrow('--skip-corrupt');
     const lines: string[] = [];
-    const { totalKey, revision } = await snapshotStatus({ ...tool, salvage: new Salvage((line) => lines.push(line)) }, '/d/db');
+    const { totalKey, revision } = await readSnapshotStatus({ ...tool, salvage: new SkippedCorruptionReporter((line) => lines.push(line)) }, '/d/db');
     expect({ totalKey, revision }).toEqual({ totalKey: 400, revision: 900 });
     expect(lines).toEqual([expect.stringMatching(/offset \d+: .*"key100", revision 102/)]);
   });
@@ -119,7 +119,7 @@ it.each([
   const held = file.subarray(from, from + bytes).toString('latin1');
   file.fill(0, from, from + bytes);
   store(disk, path, file);
-  await expect(snapshotStatus(tool, '/ts')).rejects.toThrow('--skip-corrupt');
+  await expect(readSnapshotStatus(tool, '/ts')).rejects.toThrow('--skip-corrupt');
   await restoreSnapshot(salvaging(), { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
   expect(lines.length).toBeGreaterThan(0);
   const lost = rows.length - keysIn(disk, '/new/member/snap/db').length;
@@ -168,7 +168,7 @@ describe('a salvage', () => {
 
   async function salvaged(disk: Disk): Promise<{ lost: number[]; lines: string[] }> {
     const lines: string[] = [];
-    const tool = { ...toolOn(disk), salvage: new Salvage((line) => lines.push(line)) };
+    const tool = { ...toolOn(disk), salvage: new SkippedCorruptionReporter((line) => lines.push(line)) };
     await restoreSnapshot(tool, { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
     const found = keysIn(disk, '/new/member/snap/db');
     return { lost: Array.from({ length: 200 }, (_, i) => i + 2).filter((main) => !found.includes(main)), lines };
@@ -246,7 +246,7 @@ describe('a damaged bbolt file', () => {
     const page = Math.floor(file.indexOf('value 200 ') / 4096);
     file.writeUInt32LE(1, page * 4096);
     store(disk, path, file);
-    await expect(snapshotStatus(tool, path)).rejects.toThrow(`page ${page}: says that it is page 1`);
+    await expect(readSnapshotStatus(tool, path)).rejects.toThrow(`page ${page}: says that it is page 1`);
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
     expect(lines).toEqual([`${path}: page ${page}: says that it is page 1`]);
     const found = keysIn(disk, '/new/member/snap/db');

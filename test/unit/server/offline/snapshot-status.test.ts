@@ -1,13 +1,13 @@
 // The hash of a snapshot's status, from its definition; and how damages are told.
 import { expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { Salvage } from '../../../../src/server/offline/salvage.ts';
-import { snapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
+import { SkippedCorruptionReporter } from '../../../../src/server/offline/salvage.ts';
+import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
 import { bucketNames } from '../../../../src/store/backend.ts';
-import { BoltError } from '../../../../src/store/bbolt/bolt-reader.ts';
-import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
+import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import type { Content } from '../../store/bbolt/harness.ts';
 import { contentOfBackend, newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
 
@@ -15,9 +15,9 @@ import { contentOfBackend, newDisk, openAt, restoreDefaults, sample, snapshotOf,
 function hashOf(content: Content): number {
   const parts: Uint8Array[] = [];
   for (const bucket of [...bucketNames, 'key' as const].sort()) {
-    parts.push(utf8(bucket));
+    parts.push(utf8Bytes(bucket));
     if (bucket !== 'key') for (const entry of content.entries[bucket] ?? []) parts.push(...entry);
-    else for (const row of content.rows) parts.push(revisionKey(row.main, row.sub), utf8(row.tombstone ? 't' : ''), row.value);
+    else for (const row of content.rows) parts.push(encodeRevisionKey(row.main, row.sub), utf8Bytes(row.tombstone ? 't' : ''), row.value);
   }
   return crc32c(0, Buffer.concat(parts));
 }
@@ -26,18 +26,18 @@ it('the hash covers all buckets, of a file and of a directory', async () => {
   const disk = newDisk();
   store(disk, '/s.db', await snapshotOf(sample));
   const tool = toolOn(disk);
-  expect((await snapshotStatus(tool, '/s.db')).hash).toBe(hashOf(sample));
+  expect((await readSnapshotStatus(tool, '/s.db')).hash).toBe(hashOf(sample));
   await restoreSnapshot(tool, restoreDefaults);
   const backend = openAt(disk, '/out/member/snap/db');
   const content = contentOfBackend(backend);
   backend.abandon();
-  expect((await snapshotStatus(tool, '/out')).hash).toBe(hashOf(content));
+  expect((await readSnapshotStatus(tool, '/out')).hash).toBe(hashOf(content));
 });
 
 it('a hundred damages are told one by one, each once; of the rest only that there are more', () => {
   const lines: string[] = [];
-  const salvage = new Salvage((line) => lines.push(line));
-  const damage = (page: number): BoltError => new BoltError({ path: '/db', page, what: 'bad' });
+  const salvage = new SkippedCorruptionReporter((line) => lines.push(line));
+  const damage = (page: number): BoltFormatError => new BoltFormatError({ path: '/db', page, what: 'bad' });
   for (let round = 0; round < 2; round++)
     for (let page = 1; page <= 103; page++) salvage.leftOut(damage(page), page === 1 ? ' (row)' : undefined);
   expect(lines).toHaveLength(101);

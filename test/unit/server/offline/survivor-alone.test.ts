@@ -1,12 +1,12 @@
 // The one that goes on alone: nothing in its directory is changed before it was copied, and nobody else changes it meanwhile.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
-import type { DiskFile, OpenOptions } from '../../../../src/base/disk.ts';
+import type { DiskFile, FileOpenOptions } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { copyRoom } from '../../../../src/server/offline/kept-copy.ts';
+import { measureRescueCopySpace } from '../../../../src/server/offline/kept-copy.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import { makeSole, readSurvivor } from '../../../../src/server/offline/survivor.ts';
+import { forceSingleMemberCluster, readSurvivingMember } from '../../../../src/server/offline/survivor.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { etcdAt, member } from './etcd-dir.ts';
@@ -27,11 +27,11 @@ describe('a directory of etcd', () => {
   it('is copied whole, whatever an earlier attempt left, and goes on without the others', async () => {
     const before = Object.entries(tree(disk, '/e')).map(([path, hash]) => [path.slice(2), hash]);
     disk.mkdir('/copy.part/old', 0o700);
-    await makeSole(toolOn(disk), { ...options, dataDir: '/e/' });
+    await forceSingleMemberCluster(toolOn(disk), { ...options, dataDir: '/e/' });
     expect(Object.entries(tree(disk, '/copy')).map(([path, hash]) => [path.slice(5), hash])).toEqual(before);
     expect(disk.list('/')).toEqual(['copy', 'e']);
     expect(disk.list('/copy')).toEqual(['member']);
-    expect(await readSurvivor(toolOn(disk), '/e', '')).toMatchObject({
+    expect(await readSurvivingMember(toolOn(disk), '/e', '')).toMatchObject({
       memberId: 10n,
       clusterId: 99n,
       lastIndex: 7,
@@ -44,14 +44,14 @@ describe('a directory of etcd', () => {
     const files = Object.keys(tree(disk, '/e')).filter((path) => disk.stat(path)?.isDirectory === false);
     const bytes = files.reduce((sum, path) => sum + (disk.stat(path)?.bytes ?? 0), 0);
     disk.mkdir('/e/lost+found', 0o700);
-    expect(await copyRoom(toolOn(disk), { dataDir: '/e', walDir: '' })).toEqual({ bytes, freeBytes: disk.freeBytes() });
+    expect(await measureRescueCopySpace(toolOn(disk), { dataDir: '/e', walDir: '' })).toEqual({ bytes, freeBytes: disk.freeBytes() });
     expect(bytes).toBeGreaterThan(0);
   });
 
   it('is not changed when it cannot be copied', async () => {
     const before = tree(disk, '/');
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/copy') ? 'ENOSPC' : undefined);
-    await expect(makeSole(toolOn(disk), options)).rejects.toThrow(
+    await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
       /^nothing was changed, since there is no place for a copy of \/e \(write \/copy.*: no space left on device\)\. Free some space/,
     );
     disk.fault = () => undefined;
@@ -61,13 +61,13 @@ describe('a directory of etcd', () => {
 
   it('ends the tool with a word when its log is damaged, or fails', async () => {
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/e/member/wal') ? 'EIO' : undefined);
-    await expect(makeSole(toolOn(disk), options)).rejects.toMatchObject({ code: 'offline' });
+    await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toMatchObject({ code: 'offline' });
     disk.fault = () => undefined;
     const segment = `/e/member/wal/${disk.list('/e/member/wal').find((name) => name.endsWith('.wal')) as string}`;
     const bytes = load(disk, segment);
     bytes[36] = (bytes[36] as number) ^ 1;
     store(disk, segment, bytes);
-    await expect(makeSole(toolOn(disk), options)).rejects.toMatchObject({
+    await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toMatchObject({
       code: 'offline',
       message: expect.stringMatching(/^wal: /) as string,
     });
@@ -77,26 +77,26 @@ describe('a directory of etcd', () => {
 it('a store that a received snapshot has not reached is refused', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
-  await expect(makeSole(toolOn(disk), options)).rejects.toThrow('/e holds a snapshot that has not become its store yet');
-  expect((await readSurvivor(toolOn(disk), '/e', '')).lastIndex).toBe(6);
+  await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow('/e holds a snapshot that has not become its store yet');
+  expect((await readSurvivingMember(toolOn(disk), '/e', '')).lastIndex).toBe(6);
 });
 
 it('copy and change are durable when it ends', async () => {
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
   await etcdAt(disk, '/e', two, logged);
   disk.settle();
-  await makeSole(toolOn(disk), options);
+  await forceSingleMemberCluster(toolOn(disk), options);
   disk.crash();
-  const seen = await readSurvivor(toolOn(disk), '/e', '');
+  const seen = await readSurvivingMember(toolOn(disk), '/e', '');
   expect([seen.lastIndex, seen.commit]).toEqual([7, 7]);
-  expect((await readSurvivor(toolOn(disk), '/copy', '')).lastIndex).toBe(6);
+  expect((await readSurvivingMember(toolOn(disk), '/copy', '')).lastIndex).toBe(6);
 });
 
 it('a member’s directory stays locked until its log is written', async () => {
   /** Tries the lock whenever the log is opened to be changed. */
   class WatchedDisk extends FaultyDisk {
     readonly free: boolean[] = [];
-    override open(path: string, how: OpenOptions): DiskFile {
+    override open(path: string, how: FileOpenOptions): DiskFile {
       if (how.write && path.startsWith('/ts/member/wal/')) {
         const lock = this.lock('/ts/member/lock');
         this.free.push(lock !== undefined);
@@ -110,7 +110,7 @@ it('a member’s directory stays locked until its log is written', async () => {
   const initialCluster = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380';
   await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/ts', initialCluster });
   disk.free.length = 0;
-  await makeSole(toolOn(disk), { ...options, dataDir: '/ts' });
+  await forceSingleMemberCluster(toolOn(disk), { ...options, dataDir: '/ts' });
   expect(disk.free.length).toBeGreaterThan(0);
   expect(disk.free).not.toContain(true);
   expect(disk.lock('/ts/member/lock')).toBeDefined();
@@ -119,7 +119,7 @@ it('a member’s directory stays locked until its log is written', async () => {
 it('who is removed is named in the log', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', two, logged);
-  await makeSole(toolOn(disk), options);
+  await forceSingleMemberCluster(toolOn(disk), options);
   const segment = disk.list('/e/member/wal').find((name) => name.endsWith('.wal')) as string;
   const change = ConfChangeCodec.encode({ id: 0n, type: 1, nodeId: 11n, context: new Uint8Array(0) });
   expect(load(disk, `/e/member/wal/${segment}`).includes(Buffer.from(change))).toBe(true);

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
-import { hashKv } from '../../../../src/server/offline/hash-kv.ts';
-import type { Progress } from '../../../../src/server/offline/tool.ts';
-import { writeBolt } from '../../../../src/server/offline/write-bolt.ts';
+import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
+import type { OfflineToolProgress } from '../../../../src/server/offline/tool.ts';
+import { writeStoreAsBoltFile } from '../../../../src/server/offline/write-bolt.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { ArrayView, fileOf } from '../../store/bbolt/harness.ts';
@@ -18,9 +18,9 @@ const db = '/e/member/snap/db';
 
 it('what is written is told, piece by piece, up to all of it', async () => {
   const disk = newDisk();
-  const told: Progress[] = [];
+  const told: OfflineToolProgress[] = [];
   const content = database({ index: 2, rows });
-  const bytes = await writeBolt({ ...toolOn(disk), progress: (p) => told.push(p) }, new ArrayView(content), '/db');
+  const bytes = await writeStoreAsBoltFile({ ...toolOn(disk), progress: (p) => told.push(p) }, new ArrayView(content), '/db');
   expect(load(disk, '/db').equals(await fileOf(content))).toBe(true);
   expect(bytes).toBe(load(disk, '/db').length);
   expect(told.length).toBeGreaterThan(2);
@@ -47,12 +47,12 @@ it('the new file is durable under its name', async () => {
   // Room that nothing uses, as after deletes.
   store(disk, db, Buffer.concat([load(disk, db), Buffer.alloc(1 << 20)]));
   disk.settle();
-  const hash = await hashKv(toolOn(disk), '/e', 0);
+  const hash = await computeOfflineHashKv(toolOn(disk), '/e', 0);
   const { bytesBefore, bytesAfter } = await defragDataDir(toolOn(disk), '/e');
   expect(bytesBefore - bytesAfter).toBe(1 << 20);
   disk.crash();
   expect(load(disk, db).length).toBe(bytesAfter);
-  expect(await hashKv(toolOn(disk), '/e', 0)).toEqual(hash);
+  expect(await computeOfflineHashKv(toolOn(disk), '/e', 0)).toEqual(hash);
 });
 
 it('buckets that no etcd has are not thrown away', async () => {

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { BodyParts } from '../../../../src/server/peer/body-parts.ts';
+import { HttpBodySplitter } from '../../../../src/server/peer/body-parts.ts';
 
 it.each([1, 2, 3, 5, 100])('cuts a body into parts, however it arrives: %i bytes at a time', (chunkBytes) => {
-  const parts = new BodyParts();
+  const parts = new HttpBodySplitter();
   const got: string[] = [];
   parts.whole(2, (a) => {
     got.push(a.toString());
@@ -26,7 +26,7 @@ it.each([1, 2, 3, 5, 100])('cuts a body into parts, however it arrives: %i bytes
 });
 
 it('drops the rest when it is stopped', () => {
-  const parts = new BodyParts();
+  const parts = new HttpBodySplitter();
   let bytes = 0;
   parts.stream(
     10,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { compareMinor, ownHeaders, parseId, refusal, servesStreams } from '../../../../src/server/peer/compatibility.ts';
-import { membersOf, versionOf } from '../../../../src/server/peer/questions.ts';
+import { compareMajorMinorStrings, peerIdentityHeaders, parseHexMemberId, checkPeerCompatibility, versionSupportsStreams } from '../../../../src/server/peer/compatibility.ts';
+import { parseMembersResponse, parsePeerVersion } from '../../../../src/server/peer/questions.ts';
 
 const own = {
   memberId: 0x898903983759efn,
@@ -11,7 +11,7 @@ const own = {
 
 describe('compatibility', () => {
   it('tells who this member is', () => {
-    expect(ownHeaders(own)).toEqual({
+    expect(peerIdentityHeaders(own)).toEqual({
       'X-Server-From': '898903983759ef',
       'X-Server-Version': '3.7.1',
       'X-Min-Cluster-Version': '3.0.0',
@@ -32,7 +32,7 @@ describe('compatibility', () => {
     const headers = new Map([['x-etcd-cluster-id', '55b162d1720525e']]);
     if (server !== undefined) headers.set('x-server-version', server);
     if (least !== undefined) headers.set('x-min-cluster-version', least);
-    expect(refusal(own, headers)).toBe(want);
+    expect(checkPeerCompatibility(own, headers)).toBe(want);
   });
 
   it('wants the cluster id as it writes it', () => {
@@ -42,31 +42,31 @@ describe('compatibility', () => {
         ['x-min-cluster-version', '3.0.0'],
         ['x-etcd-cluster-id', id],
       ]);
-      expect(refusal(own, headers)).toBe('cluster ID mismatch');
+      expect(checkPeerCompatibility(own, headers)).toBe('cluster ID mismatch');
     }
   });
 
   it('knows which servers have streams', () => {
-    expect(servesStreams(undefined)).toBe(false);
-    expect(servesStreams('2.0.13')).toBe(false);
-    expect(servesStreams('2.1.0')).toBe(true);
-    expect(servesStreams('3.4.30')).toBe(true);
-    expect(servesStreams('3.8.0')).toBe(true);
-    expect(compareMinor('3.7.9', '3.7.1')).toBe(0);
+    expect(versionSupportsStreams(undefined)).toBe(false);
+    expect(versionSupportsStreams('2.0.13')).toBe(false);
+    expect(versionSupportsStreams('2.1.0')).toBe(true);
+    expect(versionSupportsStreams('3.4.30')).toBe(true);
+    expect(versionSupportsStreams('3.8.0')).toBe(true);
+    expect(compareMajorMinorStrings('3.7.9', '3.7.1')).toBe(0);
   });
 
   it('reads ids, lists of members and versions; garbage is nothing', () => {
-    expect(parseId('ffffffffffffffff')).toBe(0xffffffffffffffffn);
-    for (const bad of ['', 'g', '0x1', '10000000000000000', '-1', ' 1']) expect(parseId(bad)).toBeUndefined();
+    expect(parseHexMemberId('ffffffffffffffff')).toBe(0xffffffffffffffffn);
+    for (const bad of ['', 'g', '0x1', '10000000000000000', '-1', ' 1']) expect(parseHexMemberId(bad)).toBeUndefined();
     const text =
       '[{"id":18446744073709551615,"peerURLs":["http://a:1"],"name":"a{\\"}","clientURLs":["c"]},{"id":397797423893000042,"peerURLs":[],"isLearner":true}]\n';
-    expect(membersOf(text)).toEqual([
+    expect(parseMembersResponse(text)).toEqual([
       { id: 18446744073709551615n, peerUrls: ['http://a:1'], isLearner: false, name: 'a{"}', clientUrls: ['c'] },
       { id: 397797423893000042n, peerUrls: [], isLearner: true, name: '', clientUrls: [] },
     ]);
-    expect(membersOf('[]\n')).toEqual([]);
-    for (const bad of ['', '{', '[{"id":1,]']) expect(membersOf(bad)).toBeUndefined();
-    expect(versionOf('{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}')).toEqual({ server: '3.7.1', cluster: '3.7.0' });
-    for (const bad of ['', '[]', '{"etcdserver":1}']) expect(versionOf(bad)).toBeUndefined();
+    expect(parseMembersResponse('[]\n')).toEqual([]);
+    for (const bad of ['', '{', '[{"id":1,]']) expect(parseMembersResponse(bad)).toBeUndefined();
+    expect(parsePeerVersion('{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}')).toEqual({ server: '3.7.1', cluster: '3.7.0' });
+    for (const bad of ['', '[]', '{"etcdserver":1}']) expect(parsePeerVersion(bad)).toBeUndefined();
   });
 });

@@ -1,7 +1,7 @@
 // Whose vote could cost acknowledged writes: a member's that came back without its data, while others may have more than this one.
 import { expect, it } from 'vitest';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { EmptiedPeers } from '../../../../src/server/peer/emptied-peers.ts';
+import { PeerDataLossDetector } from '../../../../src/server/peer/emptied-peers.ts';
 
 /** Members 1 to `count`; those in `served` have served clients. */
 const list = (count: number, served: readonly number[]): ClusterMember[] =>
@@ -16,7 +16,7 @@ const all = [1, 2, 3, 4, 5];
 
 /** Judges each peer, in order, by the members of its list that have served. */
 function harmful(count: number, lists: readonly (readonly [peer: number, served: readonly number[]])[], known = all): boolean[] {
-  const emptied = new EmptiedPeers({ memberId: 1n, members: () => list(count, known) });
+  const emptied = new PeerDataLossDetector({ memberId: 1n, members: () => list(count, known) });
   return lists.map(([peer, served]) => emptied.isHarmful(BigInt(peer), list(count, served)));
 }
 

@@ -1,14 +1,14 @@
 /** A member's peer port without a network: a request goes to the handler as it would come from another member, and its answer comes back. */
 import { silentLog } from '../../../../src/base/log.ts';
-import { encodeTimes } from '../../../../src/store/times/times-file.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import { encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import type { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
-import type { Answer, AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
-import { type PeerRoutes, type PeerRoutesOptions, peerRoutes } from '../../../../src/server/peer/routes.ts';
-import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
-import { indexReceived } from '../../../../src/server/start/index-received.ts';
+import { type PeerRoutes, type PeerRoutesOptions, createPeerRoutes } from '../../../../src/server/peer/routes.ts';
+import { StoreTransferInbox } from '../../../../src/server/peer/store-inbox.ts';
+import { indexReceivedStore } from '../../../../src/server/start/index-received.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -30,20 +30,20 @@ export const own = { memberId: 1n, clusterId: 0x9cn, serverVersion: '3.7.1', pee
 export class PeerPort {
   readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
-  readonly times = new TimesTable();
-  readonly inbox = new StoreInbox({
+  readonly times = new RevisionTimesTable();
+  readonly inbox = new StoreTransferInbox({
     disk: this.disk,
     clock: this.clock,
     dir: 'snap',
     databasePath: (index) => `snap/${index}.snap.db`,
-    buildIndex: (dir) => indexReceived(dir, { disk: this.disk, clock: this.clock, log: silentLog }),
+    buildIndex: (dir) => indexReceivedStore(dir, { disk: this.disk, clock: this.clock, log: silentLog }),
   });
   readonly #routes: PeerRoutes;
 
   /** What the test knows of the member; a route that asks for more fails. */
   constructor(member: object, transport: object = {}, rowCopy: PeerRoutesOptions['rowCopy'] = () => undefined) {
     this.disk.mkdir('snap', 0o700);
-    this.#routes = peerRoutes({
+    this.#routes = createPeerRoutes({
       member: { memberId: own.memberId, clock: this.clock, log: silentLog, random: { u64: () => 7n }, ...member } as never,
       serverVersion: own.serverVersion,
       transport: { own, ...transport } as unknown as HttpTransport,
@@ -53,7 +53,7 @@ export class PeerPort {
       databasePath: (index) => `snap/${index}.snap.db`,
       rowCopy,
       inbox: this.inbox,
-      timesFrom: (revision) => encodeTimes(this.times, revision),
+      timesFrom: (revision) => encodeRevisionTimes(this.times, revision),
     });
   }
 
@@ -81,7 +81,7 @@ export class PeerPort {
 
   /** What another member uses to ask. */
   get client(): PeerClient {
-    const ask = (options: AskOptions, done: (error: Error | undefined, answer: Answer | undefined) => void): { cancel(): void } => {
+    const ask = (options: PeerRequestOptions, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void): { cancel(): void } => {
       const { status, headers, text } = this.request(options.method, options.path, options.headers, options.body ?? '');
       if (status === 0) done(new Error('timed out'), undefined);
       else done(undefined, { status, headers, body: Buffer.from(text, 'latin1') });

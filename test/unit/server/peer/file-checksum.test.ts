@@ -1,7 +1,7 @@
 // The checksum of a segment that is sent: what changes it, and what does not.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { checksumFor } from '../../../../src/server/peer/file-checksum.ts';
+import { createFileChecksum } from '../../../../src/server/peer/file-checksum.ts';
 
 const segment = '000000001-000000001-0000.seg';
 
@@ -14,7 +14,7 @@ function record(crc: number, length: number): Buffer {
 
 function sumOf(records: readonly Buffer[], nextChunk: () => number = () => Infinity, name = segment): number {
   const bytes = Buffer.concat(records);
-  const checksum = checksumFor(name);
+  const checksum = createFileChecksum(name);
   for (let at = 0, n = nextChunk(); at < bytes.length; at += n, n = nextChunk()) checksum.push(bytes.subarray(at, at + n));
   return checksum.value;
 }

@@ -1,21 +1,21 @@
 // A member that starts takes messages of a peer after that has told whether it knows this member.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import {
-  askingForMore,
-  FirstMeeting,
-  type MeetingRule,
-  newMember,
-  returningCandidate,
-  returningMember,
-  type Suspicion,
+  withPeerDistrustChecks,
+  PeerAdmission,
+  type PeerAdmissionRule,
+  newMemberAdmissionRule,
+  returningCandidateVoteRule,
+  returningMemberAdmissionRule,
+  type PeerDistrustReason,
 } from '../../../../src/server/peer/first-meeting.ts';
 
 const own = (...clientUrls: string[]): ClusterMember => ({ id: 1n, name: 'a', peerUrls: ['http://a:1'], clientUrls, isLearner: false });
 const from = (peer: bigint, index = 0, type: MessageType = MessageType.MsgPreVote): Message => ({
-  ...newMessage(type, 1n),
+  ...newRaftMessage(type, 1n),
   from: peer,
   index,
 });
@@ -26,11 +26,11 @@ let refused: number;
 let doubted: bigint[];
 let stepped: Message[];
 /** Answers that peers owe. */
-let asked: { readonly peer: bigint; answer(members: readonly ClusterMember[] | undefined, suspicion?: Suspicion): void }[];
-let meeting: FirstMeeting;
-function start(rule: MeetingRule): void {
+let asked: { readonly peer: bigint; answer(members: readonly ClusterMember[] | undefined, suspicion?: PeerDistrustReason): void }[];
+let meeting: PeerAdmission;
+function start(rule: PeerAdmissionRule): void {
   [nowMs, leader, refused, doubted, stepped, asked] = [0, false, 0, [], [], []];
-  meeting = new FirstMeeting({
+  meeting = new PeerAdmission({
     memberId: 1n,
     clock: { mono: () => nowMs },
     ask: (peer, answer) => void asked.push({ peer, answer }),
@@ -43,7 +43,7 @@ function start(rule: MeetingRule): void {
 }
 
 describe('a new member', () => {
-  beforeEach(() => start(newMember));
+  beforeEach(() => start(newMemberAdmissionRule));
 
   it('hands on messages in their order when the peer does not know it as one that served', () => {
     for (const i of [1, 2]) meeting.step(from(2n, i));
@@ -83,7 +83,7 @@ describe('a new member', () => {
 
 describe('a member that returns with its data', () => {
   const { MsgApp, MsgHeartbeat, MsgSnap, MsgVote } = MessageType;
-  beforeEach(() => start(returningMember));
+  beforeEach(() => start(returningMemberAdmissionRule));
 
   it('asks leaders alone, and follows one that knows it', () => {
     meeting.step(from(2n, 1, MsgVote));
@@ -117,7 +117,7 @@ describe('a member that returns with its data', () => {
 describe('a member that returns with its data, and may lead', () => {
   const { MsgHeartbeat, MsgPreVoteResp, MsgVoteResp } = MessageType;
   const peer = (id: bigint, ...clientUrls: string[]): ClusterMember => ({ ...own(...clientUrls), id });
-  beforeEach(() => start(returningCandidate));
+  beforeEach(() => start(returningCandidateVoteRule));
 
   it('counts the vote of one that has served, and does not know that this one has, only when no leader appears', () => {
     for (const ms of [0, 29_999, 30_000]) {
@@ -187,7 +187,7 @@ describe('the question for more', () => {
   const caughtUp = [own('http://a:2'), { ...own('http://b:2'), id: 2n }];
   const answerTo = (lists: readonly (readonly ClusterMember[] | undefined)[], does: boolean, isHarmful = false): unknown => {
     let [said, round]: [unknown, number] = [undefined, 0];
-    const ask = askingForMore({
+    const ask = withPeerDistrustChecks({
       memberId: 1n,
       ask: (_peer, done) => done(lists[round++]),
       lacksWriteOf: (_peer, done) => done(does),

@@ -1,9 +1,9 @@
 // Who must not lead a restored cluster: a member that runs with the data from before.
 import { expect, it } from 'vitest';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { formerMembers } from '../../../../src/server/peer/former-members.ts';
+import { createFormerClusterGuard } from '../../../../src/server/peer/former-members.ts';
 
 type List = readonly ClusterMember[];
 
@@ -19,12 +19,12 @@ const list = (...served: readonly number[]): List =>
 
 /** What member 1 does with member 3, whose lists are given; undefined for no answer. */
 function verdict(lists: { readonly own: List; readonly second: List | undefined; readonly third: List | undefined }): string {
-  const { rule, ask } = formerMembers({
+  const { rule, ask } = createFormerClusterGuard({
     memberId: 1n,
     members: () => lists.own,
     ask: (peer, done) => done(peer === 2n ? lists.second : lists.third),
   });
-  if (!rule.asksBefore({ ...newMessage(MessageType.MsgVote, 1n), from: 3n })) return 'not asked';
+  if (!rule.requiresCheck({ ...newRaftMessage(MessageType.MsgVote, 1n), from: 3n })) return 'not asked';
   let said = '';
   ask(3n, (_, suspicion) => (said = rule.judge(undefined, 0, undefined, suspicion)));
   return said;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
-import { DecodeError } from '../../../../src/api/proto-io.ts';
+import { ProtoDecodeError } from '../../../../src/api/proto-io.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type Entry, type Message, MessageType } from '../../../../src/raft/types.ts';
-import { decoderOf, encoderOf, FrameError } from '../../../../src/server/peer/framing.ts';
+import { createPeerStreamDecoder, createPeerStreamEncoder, PeerStreamFrameError } from '../../../../src/server/peer/framing.ts';
 
 const ends = { local: 2n, remote: 1n };
 
@@ -21,7 +21,7 @@ function entries(from: number, n: number, term: number, random?: SeededRandom): 
 }
 
 function readAll(kind: 'message' | 'msgapp', bytes: Uint8Array, sizes: (at: number) => number): Message[] {
-  const decoder = decoderOf(kind, ends);
+  const decoder = createPeerStreamDecoder(kind, ends);
   const out: Message[] = [];
   for (let at = 0; at < bytes.length;) {
     const n = sizes(at);
@@ -49,7 +49,7 @@ const hex = (b: Uint8Array): string => Buffer.from(b).toString('hex');
 
 describe('message stream', () => {
   it('has etcd’s link heartbeat', () => {
-    const encoder = encoderOf('message');
+    const encoder = createPeerStreamEncoder('message');
     encoder.heartbeat();
     const bytes = encoder.take();
     expect(Buffer.from(bytes).toString('hex')).toBe('00000000000000020808');
@@ -59,7 +59,7 @@ describe('message stream', () => {
   it('gives what was written, in pieces of any size', () => {
     const random = new SeededRandom(4);
     const sent: Message[] = [];
-    const encoder = encoderOf('message');
+    const encoder = createPeerStreamEncoder('message');
     for (let i = 0; i < 200; i++) {
       const m = message({
         type: random.u32() % 19,
@@ -84,14 +84,14 @@ describe('message stream', () => {
   it('S-031: refuses lengths beyond its limit, and what is no message', () => {
     const huge = Buffer.alloc(8);
     huge.writeBigUInt64BE(512n * 1024n * 1024n + 1n);
-    expect(() => decoderOf('message', ends).push(huge, () => {})).toThrow(FrameError);
-    expect(() => decoderOf('message', ends).push(Buffer.from('0000000000000002ffff', 'hex'), () => {})).toThrow(DecodeError);
+    expect(() => createPeerStreamDecoder('message', ends).push(huge, () => {})).toThrow(PeerStreamFrameError);
+    expect(() => createPeerStreamDecoder('message', ends).push(Buffer.from('0000000000000002ffff', 'hex'), () => {})).toThrow(ProtoDecodeError);
   });
 });
 
 describe('msgapp stream', () => {
   it('is the recorded form', () => {
-    const encoder = encoderOf('msgapp');
+    const encoder = createPeerStreamEncoder('msgapp');
     encoder.heartbeat();
     encoder.message(message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, entries: entries(6, 2, 3), commit: 4 }));
     const first = encoder.take();
@@ -108,7 +108,7 @@ describe('msgapp stream', () => {
   it('gives what was written, in pieces of any size, through changes of term and index', () => {
     const random = new SeededRandom(9);
     const sent: Message[] = [];
-    const encoder = encoderOf('msgapp');
+    const encoder = createPeerStreamEncoder('msgapp');
     let term = 1;
     let index = 0;
     for (let i = 0; i < 300; i++) {
@@ -136,9 +136,9 @@ describe('msgapp stream', () => {
   });
 
   it('refuses unknown records and impossible numbers', () => {
-    expect(() => decoderOf('msgapp', ends).push(Buffer.from([3]), () => {})).toThrow(FrameError);
-    expect(() => decoderOf('msgapp', ends).push(Buffer.from('010000000100000000', 'hex'), () => {})).toThrow(FrameError);
-    expect(() => decoderOf('msgapp', ends).push(Buffer.from('010000000000000000ffffffffffffffff', 'hex'), () => {})).toThrow(FrameError);
+    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from([3]), () => {})).toThrow(PeerStreamFrameError);
+    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from('010000000100000000', 'hex'), () => {})).toThrow(PeerStreamFrameError);
+    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from('010000000000000000ffffffffffffffff', 'hex'), () => {})).toThrow(PeerStreamFrameError);
   });
 
   it('takes what is as long as the limits allow', () => {
@@ -149,10 +149,10 @@ describe('msgapp stream', () => {
     };
     const none = (): void => expect.unreachable();
     const longest = number(512 * 1024 * 1024);
-    decoderOf('message', ends).push(longest, none);
-    decoderOf('msgapp', ends).push(Buffer.concat([Buffer.of(2), longest]), none);
-    decoderOf('msgapp', ends).push(Buffer.concat([Buffer.of(1), number(1 << 20)]), none);
-    expect(() => decoderOf('msgapp', ends).push(Buffer.concat([Buffer.of(1), number((1 << 20) + 1)]), none)).toThrow(FrameError);
+    createPeerStreamDecoder('message', ends).push(longest, none);
+    createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(2), longest]), none);
+    createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(1), number(1 << 20)]), none);
+    expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.concat([Buffer.of(1), number((1 << 20) + 1)]), none)).toThrow(PeerStreamFrameError);
     const commits: number[] = [];
     const commit = (value: bigint): Buffer => {
       const bytes = Buffer.alloc(17);
@@ -160,9 +160,9 @@ describe('msgapp stream', () => {
       bytes.writeBigUInt64BE(value, 9);
       return bytes;
     };
-    decoderOf('msgapp', ends).push(commit(BigInt(Number.MAX_SAFE_INTEGER)), (m) => commits.push(m.commit));
+    createPeerStreamDecoder('msgapp', ends).push(commit(BigInt(Number.MAX_SAFE_INTEGER)), (m) => commits.push(m.commit));
     expect(commits).toEqual([Number.MAX_SAFE_INTEGER]);
-    expect(() => decoderOf('msgapp', ends).push(commit(1n << 53n), none)).toThrow(FrameError);
+    expect(() => createPeerStreamDecoder('msgapp', ends).push(commit(1n << 53n), none)).toThrow(PeerStreamFrameError);
   });
 
   it('never does more than throw on random bytes', () => {
@@ -174,9 +174,9 @@ describe('msgapp stream', () => {
       if (kind === 'msgapp' && bytes.length > 0) bytes[0] = random.u32() % 3;
       for (let k = kind === 'msgapp' ? 1 : 0; k < Math.min(bytes.length, 8); k++) if (random.u32() % 3 !== 0) bytes[k] = 0;
       try {
-        decoderOf(kind, ends).push(bytes, () => {});
+        createPeerStreamDecoder(kind, ends).push(bytes, () => {});
       } catch (error) {
-        if (!(error instanceof FrameError) && !(error instanceof DecodeError)) throw error;
+        if (!(error instanceof PeerStreamFrameError) && !(error instanceof ProtoDecodeError)) throw error;
       }
     }
   });
@@ -187,7 +187,7 @@ it.each(['message', 'msgapp'] as const)('a record of the %s stream is whole wher
   const beatBytes = kind === 'message' ? 10 : 1;
   // It has 4096 bytes at first.
   for (let beats = Math.floor(4060 / beatBytes); beats * beatBytes <= 4100; beats++) {
-    const encoder = encoderOf(kind);
+    const encoder = createPeerStreamEncoder(kind);
     for (let i = 0; i < beats; i++) encoder.heartbeat();
     encoder.message(sent);
     const bytes = encoder.take();
@@ -201,7 +201,7 @@ it('a heartbeat from nobody to nobody is the link’s; all else is a message', (
     message({ type: MessageType.MsgHeartbeat, from: 0n }),
     message({ type: MessageType.MsgProp, from: 0n, to: 0n }),
   ];
-  const encoder = encoderOf('message');
+  const encoder = createPeerStreamEncoder('message');
   for (const m of sent) encoder.message(m);
   encoder.message(message({ type: MessageType.MsgHeartbeat, from: 0n, to: 0n }));
   const bytes = encoder.take();

@@ -5,8 +5,8 @@ import { beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { MemberId } from '../../../../src/raft/types.ts';
-import { goneOnWithoutName } from '../../../../src/server/membership/note-names.ts';
-import { GoneOnWithout } from '../../../../src/server/peer/gone-on-without.ts';
+import { absenceLogFileName } from '../../../../src/server/membership/note-names.ts';
+import { AbsenceLog } from '../../../../src/server/peer/gone-on-without.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/gone-on-without-1.txt'));
@@ -19,8 +19,8 @@ let met: readonly MemberId[];
 let members: readonly MemberId[];
 let isLed: boolean;
 let warnings: number;
-const start = (): GoneOnWithout =>
-  new GoneOnWithout({
+const start = (): AbsenceLog =>
+  new AbsenceLog({
     disk,
     log: { ...silentLog, warn: () => warnings++ },
     memberDir: 'member',
@@ -28,10 +28,10 @@ const start = (): GoneOnWithout =>
     memberId: 1n,
     members: () => members.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })),
     isConnectedWith: (id) => connected.has(id),
-    hasMet: (id) => met.includes(id),
+    hasEverConnected: (id) => met.includes(id),
     isLed: () => isLed,
   });
-const agos = (gone: GoneOnWithout): (number | undefined)[] => ids.slice(1).map((id) => gone.secondsAgo.get(id));
+const agos = (gone: AbsenceLog): (number | undefined)[] => ids.slice(1).map((id) => gone.secondsAgo.get(id));
 
 beforeEach(() => {
   clock = new FakeClock({ wallOffsetMs: 0 });
@@ -43,7 +43,7 @@ beforeEach(() => {
 const startMs = 1_798_099_550_000;
 const [, other, third] = ids as [bigint, bigint, bigint];
 const written = (): string => {
-  const file = disk.open(`member/${goneOnWithoutName}`, { write: false });
+  const file = disk.open(`member/${absenceLogFileName}`, { write: false });
   const bytes = Buffer.alloc(file.size());
   file.read(bytes, 0);
   return bytes.toString().replace(/\n+$/, '\n');
@@ -51,7 +51,7 @@ const written = (): string => {
 
 it('the note of the first version that wrote one is read', () => {
   clock.now = startMs + 20_000;
-  const file = disk.open(`member/${goneOnWithoutName}`, { write: true, create: true });
+  const file = disk.open(`member/${absenceLogFileName}`, { write: true, create: true });
   file.write(sample, 0);
   file.close();
   [connected, met] = [new Set(), []];
@@ -124,7 +124,7 @@ it('a full disk does not keep a member from noting them: it has taken the room b
   clock.now = startMs;
   const gone = start();
   clock.step();
-  const file = disk.open(`member/${goneOnWithoutName}`, { write: false });
+  const file = disk.open(`member/${absenceLogFileName}`, { write: false });
   const [size, sizes] = [file.size(), new Set<number>()];
   for (const id of [other, third]) {
     connected.delete(id);
@@ -132,9 +132,9 @@ it('a full disk does not keep a member from noting them: it has taken the room b
     sizes.add(file.size());
   }
   gone.close();
-  expect([written().split('\n').length, [...sizes], disk.list('member')]).toEqual([4, [size], [goneOnWithoutName]]);
+  expect([written().split('\n').length, [...sizes], disk.list('member')]).toEqual([4, [size], [absenceLogFileName]]);
   // A member without others needs no note.
-  disk.unlink(`member/${goneOnWithoutName}`);
+  disk.unlink(`member/${absenceLogFileName}`);
   members = [1n];
   start();
   clock.step();
@@ -144,13 +144,13 @@ it('a full disk does not keep a member from noting them: it has taken the room b
 it('tells for how long there has been a leader since the start', () => {
   const gone = start();
   clock.step();
-  const first = gone.ledSeconds;
+  const first = gone.secondsWithLeader;
   for (let i = 0; i < 3; i++) clock.step();
-  expect(gone.ledSeconds - first).toBe(3);
+  expect(gone.secondsWithLeader - first).toBe(3);
   isLed = false;
-  expect(gone.ledSeconds).toBe(0);
+  expect(gone.secondsWithLeader).toBe(0);
   isLed = true;
-  expect(gone.ledSeconds).toBe(0);
+  expect(gone.secondsWithLeader).toBe(0);
 });
 
 it('a disk that takes no note is reported once', () => {

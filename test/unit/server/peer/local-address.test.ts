@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { peerSide, type PeerSideOptions } from '../../../../src/server/peer/peer-side.ts';
+import { createPeerNetwork, type PeerNetworkOptions } from '../../../../src/server/peer/peer-side.ts';
 
 function addressOf(urls: readonly string[], isOn = true): unknown {
   let address: unknown;
@@ -30,7 +30,7 @@ function addressOf(urls: readonly string[], isOn = true): unknown {
     memberId: 1n,
     clusterId: 2n,
   };
-  peerSide(options as unknown as PeerSideOptions).close();
+  createPeerNetwork(options as unknown as PeerNetworkOptions).close();
   return address;
 }
 

@@ -1,16 +1,16 @@
 // The peers' side of a member, put together: what it says of itself, and that nothing of it goes on after its end.
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import type { Member } from '../../../../src/server/consensus/member.ts';
-import { writeDatedIds } from '../../../../src/server/membership/dated-ids.ts';
-import { ownHeaders } from '../../../../src/server/peer/compatibility.ts';
-import { peerSide } from '../../../../src/server/peer/peer-side.ts';
-import { notRunning, removedSender } from '../../../../src/server/peer/transport.ts';
+import { writeMemberTimestamps } from '../../../../src/server/membership/dated-ids.ts';
+import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
+import { createPeerNetwork } from '../../../../src/server/peer/peer-side.ts';
+import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { configOf } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -21,9 +21,9 @@ it('serves the member that it is bound to, until it is closed', () => {
   let threads = 0;
   disk.thread = () => (threads++, { submit: () => undefined, pending: 0, close: () => threads-- });
   disk.mkdir('member', 0o700);
-  writeDatedIds(disk, 'member/forced-out', { title: '', ids: new Map([[2n, 10]]) });
+  writeMemberTimestamps(disk, 'member/forced-out', { title: '', ids: new Map([[2n, 10]]) });
   clock.now = 100_000;
-  const side = peerSide({
+  const side = createPeerNetwork({
     config: configOf(),
     clock,
     log: silentLog,
@@ -37,15 +37,15 @@ it('serves the member that it is bound to, until it is closed', () => {
     databasePath: String,
     rowCopy: () => undefined,
     buildIndex: () => Promise.resolve(),
-    times: () => new TimesTable(),
+    times: () => new RevisionTimesTable(),
     timesFrom: () => [].values(),
     tls: undefined,
     onRemoved: () => undefined,
     meeting: undefined,
   });
   const { transport } = side;
-  const message = { ...newMessage(MessageType.MsgHeartbeat, 1n), from: 2n };
-  expect(transport.receive(message)).toBe(notRunning);
+  const message = { ...newRaftMessage(MessageType.MsgHeartbeat, 1n), from: 2n };
+  expect(transport.receive(message)).toBe(raftNotRunningMessage);
   expect(transport.own.peerUrls()).toEqual(['http://localhost:2380']);
   const stepped: unknown[] = [];
   side.bind({
@@ -54,14 +54,14 @@ it('serves the member that it is bound to, until it is closed', () => {
       members: () => [{}],
       member: () => ({ peerUrls: ['http://moved:1'] }),
       isRemoved: () => false,
-      isRemovedForGood: (id: bigint) => id === 3n,
+      isDurablyRemoved: (id: bigint) => id === 3n,
     },
     step: (m: unknown) => stepped.push(m),
     clock,
     random: { u64: () => 7n },
   } as unknown as Member);
   expect(transport.own.peerUrls()).toEqual(['http://moved:1']);
-  expect([transport.receive(message), transport.receive({ ...message, from: 3n }), stepped.length]).toEqual([undefined, removedSender, 1]);
+  expect([transport.receive(message), transport.receive({ ...message, from: 3n }), stepped.length]).toEqual([undefined, removedSenderMessage, 1]);
   // A member tells which others it has removed when it was forced to go on alone.
   const told: unknown[] = [];
   const ask = (): void =>
@@ -76,10 +76,10 @@ it('serves the member that it is bound to, until it is closed', () => {
   expect(told).toEqual(['2 90', undefined]);
   // A snapshot that begins has a disk thread started.
   const headers = new Map(
-    Object.entries(ownHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [name.toLowerCase(), value]),
+    Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [name.toLowerCase(), value]),
   );
   side.handler({ method: 'POST', path: '/raft/snapshot', headers } as unknown as HttpRequest, {} as HttpResponse);
   expect(threads).toBe(1);
   side.close();
-  expect([transport.receive(message), clock.step(), threads]).toEqual([notRunning, false, 0]);
+  expect([transport.receive(message), clock.step(), threads]).toEqual([raftNotRunningMessage, false, 0]);
 });

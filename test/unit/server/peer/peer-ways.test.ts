@@ -3,27 +3,27 @@ import { EventEmitter } from 'node:events';
 import { beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { decoderOf } from '../../../../src/server/peer/framing.ts';
+import { createPeerStreamDecoder } from '../../../../src/server/peer/framing.ts';
 import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
-import { Peer, type PeerOptions, Remote } from '../../../../src/server/peer/peer.ts';
-import type { StreamKind } from '../../../../src/server/peer/stream-writer.ts';
+import { Peer, type PeerOptions, SendOnlyPeer } from '../../../../src/server/peer/peer.ts';
+import type { PeerStreamKind } from '../../../../src/server/peer/stream-writer.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 class Stream {
-  readonly kind: StreamKind;
+  readonly kind: PeerStreamKind;
   readonly got: number[] = [];
   bufferedBytes = 0;
   beats = 0;
   aborted = false;
   readonly #decoder;
 
-  constructor(kind: StreamKind) {
+  constructor(kind: PeerStreamKind) {
     this.kind = kind;
-    this.#decoder = decoderOf(kind, { local: 2n, remote: 1n });
+    this.#decoder = createPeerStreamDecoder(kind, { local: 2n, remote: 1n });
   }
   write(bytes: Uint8Array): boolean {
     const before = this.got.length;
@@ -78,9 +78,9 @@ beforeEach(() => {
   };
 });
 
-const append = (index: number): Message => ({ ...newMessage(MessageType.MsgApp, 2n), from: 1n, term: 3, logTerm: 3, index });
-const vote = (index: number): Message => ({ ...newMessage(MessageType.MsgVote, 2n), from: 1n, index });
-const attach = (peer: Peer, kind: StreamKind): Stream => {
+const append = (index: number): Message => ({ ...newRaftMessage(MessageType.MsgApp, 2n), from: 1n, term: 3, logTerm: 3, index });
+const vote = (index: number): Message => ({ ...newRaftMessage(MessageType.MsgVote, 2n), from: 1n, index });
+const attach = (peer: Peer, kind: PeerStreamKind): Stream => {
   const stream = new Stream(kind);
   peer.attach(kind, stream as unknown as HttpResponse);
   return stream;
@@ -159,7 +159,7 @@ it('a stop ends streams both ways, posts, probes and connections, once', () => {
 });
 
 it('a remote has posts alone, and ends with them', () => {
-  const remote = new Remote(options);
+  const remote = new SendOnlyPeer(options);
   remote.send(append(1));
   remote.flush();
   expect([posts.map((p) => p.path), dials, clock.step()]).toEqual([['/raft'], [], false]);

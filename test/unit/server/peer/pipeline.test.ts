@@ -2,25 +2,25 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
-import type { Answer, AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { Pipeline } from '../../../../src/server/peer/pipeline.ts';
+import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { PeerPostPipeline } from '../../../../src/server/peer/pipeline.ts';
 
-type Done = (error: Error | undefined, answer: Answer | undefined) => void;
+type Done = (error: Error | undefined, answer: PeerHttpResponse | undefined) => void;
 
-let posts: { readonly options: AskOptions; readonly done: Done; cancelled: boolean }[];
+let posts: { readonly options: PeerRequestOptions; readonly done: Done; cancelled: boolean }[];
 let told: string[];
-let pipeline: Pipeline;
+let pipeline: PeerPostPipeline;
 
 beforeEach(() => {
   [posts, told] = [[], []];
-  const ask = (options: AskOptions, done: Done): { cancel(): void } => {
+  const ask = (options: PeerRequestOptions, done: Done): { cancel(): void } => {
     const post = { options, done, cancelled: false };
     posts.push(post);
     return { cancel: () => (post.cancelled = true) };
   };
-  pipeline = new Pipeline({
+  pipeline = new PeerPostPipeline({
     own: { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] },
     peer: 2n,
     client: { ask } as unknown as PeerClient,
@@ -33,8 +33,8 @@ beforeEach(() => {
   });
 });
 
-const message = (bytes = 1) => ({ ...newMessage(MessageType.MsgApp, 2n), from: 1n, context: new Uint8Array(bytes) });
-const answer = (status: number, text = ''): Answer => ({ status, headers: {}, body: Buffer.from(`${text}\n`) });
+const message = (bytes = 1) => ({ ...newRaftMessage(MessageType.MsgApp, 2n), from: 1n, context: new Uint8Array(bytes) });
+const answer = (status: number, text = ''): PeerHttpResponse => ({ status, headers: {}, body: Buffer.from(`${text}\n`) });
 const sendUntilFull = (bytes?: number): number => {
   for (let n = 0; ; n++) if (!pipeline.send(message(bytes))) return n;
 };

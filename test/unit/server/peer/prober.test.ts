@@ -1,18 +1,18 @@
 // The way to a peer, measured: how long it takes, and whether the clocks agree.
 import { beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
-import type { Answer, PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { Prober } from '../../../../src/server/peer/prober.ts';
+import type { PeerHttpResponse, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { PeerProber } from '../../../../src/server/peer/prober.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-type Done = (error: Error | undefined, answer: Answer | undefined) => void;
+type Done = (error: Error | undefined, answer: PeerHttpResponse | undefined) => void;
 
 let clock: FakeClock;
 let asked: Done[];
 let cancelled: number;
 let roundTrips: number[];
 let warnings: [string, LogFields | undefined][];
-let prober: Prober;
+let prober: PeerProber;
 
 beforeEach(() => {
   clock = new FakeClock({ wallOffsetMs: 0 });
@@ -21,7 +21,7 @@ beforeEach(() => {
     asked.push(done);
     return { cancel: () => cancelled++ };
   };
-  prober = new Prober({
+  prober = new PeerProber({
     peer: 2n,
     client: { ask } as unknown as PeerClient,
     clock,

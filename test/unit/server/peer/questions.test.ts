@@ -1,25 +1,25 @@
 // What members ask each other beside raft: question and answer, through the other's peer port.
 import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import { bareRevision } from '../../../../src/server/consensus/peer-transport.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { emptyKeyspaceCompactRev } from '../../../../src/server/consensus/peer-transport.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
-import type { Answer, AskOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import {
-  askHash,
-  askPromotion,
-  askRenewal,
-  askRevision,
-  askRevisionTimes,
-  askRow,
-  askTimeToLive,
-  askVersion,
-  membersOf,
+  fetchPeerHashKv,
+  forwardMemberPromote,
+  forwardLeaseRenew,
+  fetchPeerRevision,
+  fetchPeerRevisionTimes,
+  fetchPeerRow,
+  forwardLeaseTimeToLive,
+  fetchPeerVersion,
+  parseMembersResponse,
 } from '../../../../src/server/peer/questions.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
-import { decodeTimes } from '../../../../src/store/times/times-file.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
+import { decodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { own, PeerPort } from './exchange.ts';
 
 const timeoutMs = 1000;
@@ -33,7 +33,7 @@ const told = <T>(ask: (done: (...answer: T[]) => void) => void): T[] => {
 /** A peer that gives this answer to everything; none when there is no status. */
 const answering = (status: number | undefined, text = ''): PeerClient =>
   ({
-    ask: (_options: unknown, done: (error: Error | undefined, answer: Answer | undefined) => void) =>
+    ask: (_options: unknown, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void) =>
       status === undefined ? done(new Error(text), undefined) : done(undefined, { status, headers: {}, body: Buffer.from(text) }),
   }) as unknown as PeerClient;
 
@@ -42,14 +42,14 @@ describe('versions', () => {
     ['3.7.0', { server: '3.7.1', cluster: '3.7.0' }],
     [undefined, { server: '3.7.1', cluster: 'not_decided' }],
   ])('of a cluster at %s', (version, expected) => {
-    const port = new PeerPort({ cluster: { version }, backend: { get: () => utf8('3.6.0') } });
-    expect(told<unknown>((done) => askVersion(port.client, timeoutMs, done))[0]).toEqual(expected);
+    const port = new PeerPort({ cluster: { version }, backend: { get: () => utf8Bytes('3.6.0') } });
+    expect(told<unknown>((done) => fetchPeerVersion(port.client, timeoutMs, done))[0]).toEqual(expected);
     expect(JSON.parse(port.request('GET', '/version').text)).toMatchObject({ storage: '3.6.0' });
   });
 
   it('that are none say why', () => {
-    expect(told<unknown>((done) => askVersion(answering(500), timeoutMs, done))).toEqual([undefined, 'unexpected answer with status 500']);
-    expect(told<unknown>((done) => askVersion(answering(undefined, 'away'), timeoutMs, done))).toEqual([undefined, 'away']);
+    expect(told<unknown>((done) => fetchPeerVersion(answering(500), timeoutMs, done))).toEqual([undefined, 'unexpected answer with status 500']);
+    expect(told<unknown>((done) => fetchPeerVersion(answering(undefined, 'away'), timeoutMs, done))).toEqual([undefined, 'away']);
   });
 });
 
@@ -58,11 +58,11 @@ describe('times of revisions', () => {
   port.times.add(5, 100, 'ann');
   port.times.add(9, 200, 'bob');
   const ask = (client: PeerClient, clusterId = own.clusterId): Buffer | 'unknown' | undefined =>
-    told<Buffer | 'unknown' | undefined>((done) => askRevisionTimes(client, { from: 3, clusterId, timeoutMs }, done))[0];
+    told<Buffer | 'unknown' | undefined>((done) => fetchPeerRevisionTimes(client, { from: 3, clusterId, timeoutMs }, done))[0];
 
   it('are those that the other member knows', () => {
-    const table = new TimesTable();
-    const reading = decodeTimes(ask(port.client) as Buffer, table);
+    const table = new RevisionTimesTable();
+    const reading = decodeRevisionTimes(ask(port.client) as Buffer, table);
     while (reading.next().done !== true);
     expect([5, 6, 9, 10].map((revision) => table.find(revision)?.user)).toEqual(['ann', 'bob', 'bob', undefined]);
   });
@@ -86,11 +86,11 @@ describe('hashes', () => {
       },
     });
   const ask = (client: PeerClient, clusterId = own.clusterId): unknown =>
-    told<unknown>((done) => askHash(client, { rev: 5, clusterId, timeoutMs }, done))[0];
+    told<unknown>((done) => fetchPeerHashKv(client, { rev: 5, clusterId, timeoutMs }, done))[0];
 
   it('come with the revision they are of', () => {
     expect(ask(portWith(result).client)).toEqual({ hash: 123, hashRevision: 5, compactRevision: 3, revision: 9 });
-    expect(ask(portWith({ ...result, bare: true }).client)).toMatchObject({ compactRevision: bareRevision });
+    expect(ask(portWith({ ...result, bare: true }).client)).toMatchObject({ compactRevision: emptyKeyspaceCompactRev });
     expect(ask(portWith({ ...result, bare: true, compactRevision: -1 }).client)).toMatchObject({ compactRevision: -1 });
   });
 
@@ -99,7 +99,7 @@ describe('hashes', () => {
     const timeouts = new Set<number>();
     /** An etcd at revision 9, compacted at 5, which has no ids to tell. */
     const etcd = {
-      ask({ path, body, timeoutMs: ms = 0 }: AskOptions, done: (error: Error | undefined, answer: Answer) => void) {
+      ask({ path, body, timeoutMs: ms = 0 }: PeerRequestOptions, done: (error: Error | undefined, answer: PeerHttpResponse) => void) {
         const { revision = 0 } = JSON.parse(String(body ?? '{}')) as { revision?: number };
         if (path === '/members/hashkv') {
           revisions.push(revision);
@@ -114,7 +114,7 @@ describe('hashes', () => {
       },
     } as unknown as PeerClient;
     const newest = (client: PeerClient, from: number): unknown =>
-      told<unknown>((done) => askRevision(client, { from, clusterId: own.clusterId, timeoutMs, readTimeoutMs: 60_000 }, done))[0];
+      told<unknown>((done) => fetchPeerRevision(client, { from, clusterId: own.clusterId, timeoutMs, readTimeoutMs: 60_000 }, done))[0];
     expect([newest(etcd, 10), newest(etcd, 8), newest(etcd, 2)]).toEqual([9, 9, 9]);
     expect(newest(etcd, 20)).toBe(19);
     expect(revisions).toEqual([10, 8, 2, -1, 20]);
@@ -151,14 +151,14 @@ describe('hashes', () => {
 });
 
 describe('rows', () => {
-  const damaged = new CorruptError({ path: 'x', offset: 1, what: 'x' });
+  const damaged = new StoreCorruptError({ path: 'x', offset: 1, what: 'x' });
   const reported: unknown[] = [];
   const port = new PeerPort({ kv: { damaged: (error: unknown) => void reported.push(error) } }, {}, ({ main, sub }) => {
     if (main === 5) throw damaged;
     return main === 7 ? Uint8Array.of(main, sub, 0xff) : undefined;
   });
   const ask = (main: number, client = port.client, from = own): unknown =>
-    told<unknown>((done) => askRow(client, { own: from, revision: { main, sub: 2 }, timeoutMs }, done))[0];
+    told<unknown>((done) => fetchPeerRow(client, { own: from, revision: { main, sub: 2 }, timeoutMs }, done))[0];
 
   it('come as they are on the disk, if they are there and sound', () => {
     expect([...(ask(7) as Buffer)]).toEqual([7, 2, 0xff]);
@@ -188,9 +188,9 @@ describe('leases', () => {
         done(error, value)
       ),
     });
-  const renew = (client: PeerClient): unknown[] => told<unknown>((done) => askRenewal(client, { id, timeoutMs }, done));
+  const renew = (client: PeerClient): unknown[] => told<unknown>((done) => forwardLeaseRenew(client, { id, timeoutMs }, done));
   const timeToLive = (client: PeerClient): unknown[] =>
-    told<unknown>((done) => askTimeToLive(client, { id, withKeys: true, timeoutMs }, done));
+    told<unknown>((done) => forwardLeaseTimeToLive(client, { id, withKeys: true, timeoutMs }, done));
 
   it('are renewed and told of by the leader', () => {
     expect(renew(portWith(undefined, 60).client)).toEqual([undefined, 60]);
@@ -216,10 +216,10 @@ describe('leases', () => {
   it('may have keys for 100 MiB; a renewal is short', () => {
     const asked: unknown[] = [];
     const client = {
-      ask: (options: AskOptions) => asked.push([options.path, options.timeoutMs, options.bytesMax]),
+      ask: (options: PeerRequestOptions) => asked.push([options.path, options.timeoutMs, options.bytesMax]),
     } as unknown as PeerClient;
-    askTimeToLive(client, { id, withKeys: true, timeoutMs }, () => undefined);
-    askRenewal(client, { id, timeoutMs }, () => undefined);
+    forwardLeaseTimeToLive(client, { id, withKeys: true, timeoutMs }, () => undefined);
+    forwardLeaseRenew(client, { id, timeoutMs }, () => undefined);
     expect(asked).toEqual([
       ['/leases/internal', timeoutMs, 100 * 2 ** 20],
       ['/leases', timeoutMs, 4 * 2 ** 20],
@@ -249,7 +249,7 @@ describe('promotions', () => {
         done(error, error === undefined ? { members } : undefined)
       ),
     });
-  const promote = (client: PeerClient): unknown[] => told<unknown>((done) => askPromotion(client, { id: 2n, timeoutMs }, done));
+  const promote = (client: PeerClient): unknown[] => told<unknown>((done) => forwardMemberPromote(client, { id: 2n, timeoutMs }, done));
 
   it('come back with all members', () => {
     expect(promote(portWith(undefined).client)).toEqual([undefined, { member: members[1], members }]);
@@ -293,10 +293,10 @@ it('whether a downgrade is under way is told once the member has caught up', () 
 });
 
 it('what an answer leaves out is nothing', () => {
-  const hash = told<unknown>((done) => askHash(answering(200, '{}'), { rev: 5, clusterId: 1n, timeoutMs }, done))[0];
+  const hash = told<unknown>((done) => fetchPeerHashKv(answering(200, '{}'), { rev: 5, clusterId: 1n, timeoutMs }, done))[0];
   expect(hash).toEqual({ hash: 0, hashRevision: 0, compactRevision: 0, revision: 0 });
   for (const client of [answering(500), answering(200, 'no protobuf')])
-    expect(told<unknown>((done) => askRenewal(client, { id: 1n, timeoutMs }, done))).toEqual([errors.noLeader, 0]);
+    expect(told<unknown>((done) => forwardLeaseRenew(client, { id: 1n, timeoutMs }, done))).toEqual([errors.noLeader, 0]);
 });
 
 describe('a list of members', () => {
@@ -310,12 +310,12 @@ describe('a list of members', () => {
 
   it('is read whatever their names hold', () => {
     const all = ['a"}', '{"', '\\', '\\"{', '}{', '"'].map(named);
-    expect(membersOf(`[${all.map(memberJson).join(',')}]`)).toEqual(all);
+    expect(parseMembersResponse(`[${all.map(formatMemberJson).join(',')}]`)).toEqual(all);
   });
 
   it('may have fields of a later version, with objects in them', () => {
-    const found = membersOf('[{"id":1,"more":{"a":{},"b":[{}]},"name":"x"}, {"id":2,"name":"y"}]');
+    const found = parseMembersResponse('[{"id":1,"more":{"a":{},"b":[{}]},"name":"x"}, {"id":2,"name":"y"}]');
     expect(found?.map((m) => `${m.id} ${m.name}`)).toEqual(['1 x', '2 y']);
-    expect([membersOf('[]'), membersOf('['), membersOf('[{"id":1}')]).toEqual([[], undefined, undefined]);
+    expect([parseMembersResponse('[]'), parseMembersResponse('['), parseMembersResponse('[{"id":1}')]).toEqual([[], undefined, undefined]);
   });
 });

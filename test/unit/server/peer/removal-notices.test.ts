@@ -2,10 +2,10 @@
 import { beforeEach, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { type MemberId, noMember } from '../../../../src/raft/types.ts';
+import { type MemberId, noMemberId } from '../../../../src/raft/types.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
-import { RemovalNotices } from '../../../../src/server/peer/removal-notices.ts';
-import { SplitOff } from '../../../../src/server/peer/split-off.ts';
+import { RemovalNoticeHandler } from '../../../../src/server/peer/removal-notices.ts';
+import { DivergedPeers } from '../../../../src/server/peer/split-off.ts';
 import { clock } from '../bootstrap/harness.ts';
 
 const voters = (...ids: bigint[]): ClusterMember[] => ids.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false }));
@@ -27,22 +27,22 @@ let removed: number;
 /** By which member, if it was forced to go on alone. */
 let forcedBy: MemberId | undefined;
 let warnings: number;
-let notices: RemovalNotices;
+let notices: RemovalNoticeHandler;
 let disk: MemoryDisk;
 const without = (ago: number | undefined): Map<MemberId, number> => new Map(ago === undefined ? [] : [[2n, ago]]);
 const nowSeconds = 1_798_099_550;
 const start = (): void => {
-  notices = new RemovalNotices({
+  notices = new RemovalNoticeHandler({
     memberId: 1n,
     clock: { mono: () => nowMs },
     log: { ...silentLog, warn: () => warnings++ },
     leader: () => leader,
     members: () => members,
-    splitOff: new SplitOff({ disk, log: silentLog, memberDir: 'member' }),
+    splitOff: new DivergedPeers({ disk, log: silentLog, memberDir: 'member' }),
     ownStanding: () => ({ forcedOut: new Map(), goneOnWithout: without(ownAgo), nowSeconds }),
-    ledSeconds: () => ledSeconds,
+    secondsWithLeader: () => ledSeconds,
     newestTime,
-    standingOf: (peer, done) =>
+    requestPartitionReport: (peer, done) =>
       done(
         peer === 2n
           ? {
@@ -61,7 +61,7 @@ const start = (): void => {
 beforeEach(() => {
   [forcedAgo, ownAgo, theirAgo] = [undefined, undefined, undefined];
   [aheadSeconds, ledSeconds, newestTime] = [0, 0, 0];
-  [nowMs, leader, members, removed, forcedBy, warnings] = [0, noMember, voters(1n, 2n, 3n), 0, undefined, 0];
+  [nowMs, leader, members, removed, forcedBy, warnings] = [0, noMemberId, voters(1n, 2n, 3n), 0, undefined, 0];
   disk = new MemoryDisk(clock);
   disk.mkdir('member', 0o700);
   start();
@@ -88,7 +88,7 @@ it('one of two others is believed when no leader appears for half a minute', () 
   notices.received(2n);
   leader = 3n;
   notices.received(2n);
-  leader = noMember;
+  leader = noMemberId;
   notices.received(2n);
   nowMs = 88_000;
   notices.received(2n);
@@ -109,7 +109,7 @@ it('the only other voter is believed, and anybody while no members are known', (
 it('a member that has just started believes everybody: its cluster may have been given up while it was down', () => {
   [nowMs, leader] = [29_999, 3n];
   notices.received(2n);
-  expect([removed, forcedBy]).toEqual([1, noMember]);
+  expect([removed, forcedBy]).toEqual([1, noMemberId]);
 });
 
 it.each([
@@ -142,7 +142,7 @@ it('also if a member that has joined it since, at the address of a former one, i
 it('a member that was removed by the others hears nothing of one that split off before', () => {
   [nowMs, forcedAgo, ownAgo] = [0, 60, 20];
   notices.received(3n);
-  expect([removed, forcedBy]).toEqual([1, noMember]);
+  expect([removed, forcedBy]).toEqual([1, noMemberId]);
 });
 
 it('a clock that is wrong since the restart does not make it so: the dates are right', () => {
@@ -199,7 +199,7 @@ it('if none appears for ten minutes, or the others agree, it is believed', () =>
 it('a member that has split off is not believed when this one restarts, or its cluster pauses', () => {
   leader = 3n;
   for (nowMs = 30_000; nowMs <= 40_000; nowMs += 1000) notices.received(2n);
-  leader = noMember;
+  leader = noMemberId;
   for (nowMs = 41_000; nowMs <= 100_000; nowMs += 1000) notices.received(2n);
   start();
   notices.received(2n);

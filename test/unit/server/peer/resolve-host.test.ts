@@ -1,8 +1,8 @@
 // The address of a host, as it stands in this machine's hosts file.
 import { isIP } from 'node:net';
 import { expect, it } from 'vitest';
-import { hostResolver } from '../../../../src/server/peer/resolve-host.ts';
+import { createHostResolver } from '../../../../src/server/peer/resolve-host.ts';
 
 it('localhost has one', async () => {
-  expect(isIP((await hostResolver(() => 0)('localhost')) ?? '')).not.toBe(0);
+  expect(isIP((await createHostResolver(() => 0)('localhost')) ?? '')).not.toBe(0);
 });

@@ -4,13 +4,13 @@ import { LeaseInternalRequest } from '../../../../src/api/gen/leasepb.ts';
 import { LeaseKeepAliveRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
-import { ownHeaders } from '../../../../src/server/peer/compatibility.ts';
-import { notRunning, removedSender } from '../../../../src/server/peer/transport.ts';
+import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
+import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import { own, PeerPort } from './exchange.ts';
 
-const peer = ownHeaders({ ...own, memberId: 2n });
+const peer = peerIdentityHeaders({ ...own, memberId: 2n });
 const clusterId = { 'X-Etcd-Cluster-Id': '9c' };
 
 it('the members of the cluster are a list, with the id of the cluster', () => {
@@ -110,7 +110,7 @@ describe('a lease', () => {
 describe('a snapshot', () => {
   const framed = (type: MessageType): Buffer => {
     const metadata = { index: 42, term: 2, confState: undefined };
-    const encoded = MessageCodec.encode({ ...newMessage(type, 1n), snapshot: { data: new Uint8Array(0), metadata } });
+    const encoded = MessageCodec.encode({ ...newRaftMessage(type, 1n), snapshot: { data: new Uint8Array(0), metadata } });
     const head = Buffer.alloc(8);
     head.writeBigUInt64BE(BigInt(encoded.length));
     return Buffer.concat([head, encoded]);
@@ -124,8 +124,8 @@ describe('a snapshot', () => {
   };
 
   it('that raft does not want is refused, as is another message', () => {
-    expect(send(portWhose(notRunning))).toMatchObject({ status: 500, text: `failed to process raft message (${notRunning})\n` });
-    expect(send(portWhose(removedSender))).toMatchObject({ status: 403, headers: { 'content-type': 'application/json', ...clusterId } });
+    expect(send(portWhose(raftNotRunningMessage))).toMatchObject({ status: 500, text: `failed to process raft message (${raftNotRunningMessage})\n` });
+    expect(send(portWhose(removedSenderMessage))).toMatchObject({ status: 403, headers: { 'content-type': 'application/json', ...clusterId } });
     expect(send(portWhose(), MessageType.MsgApp)).toMatchObject({ status: 400, text: 'wrong raft message type\n' });
   });
 

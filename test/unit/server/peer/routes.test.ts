@@ -1,18 +1,18 @@
 // Who is let in at the peer port: members of this cluster that were not removed, with requests that raft can read.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { ownHeaders } from '../../../../src/server/peer/compatibility.ts';
-import { notRunning, otherReceiver, type Refusal, removedSender } from '../../../../src/server/peer/transport.ts';
+import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
+import { raftNotRunningMessage, wrongReceiverMessage, type RaftMessageRejection, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import { own, PeerPort } from './exchange.ts';
-import { peerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
+import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
 // etcd's prober reads the answer, and counts a peer without one as away.
 it('the answer to a probe is well and has the time', () => {
   const clock = { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5, 6) };
-  const { handler, close } = peerRoutes({ member: { clock } } as unknown as PeerRoutesOptions);
+  const { handler, close } = createPeerRoutes({ member: { clock } } as unknown as PeerRoutesOptions);
   const answer: unknown[] = [];
   const response = { head: (status: number, headers: unknown) => answer.push(status, headers), end: (body: string) => answer.push(body) };
   handler({ path: '/raft/probing', method: 'GET', headers: new Map() } as unknown as HttpRequest, response as unknown as HttpResponse);
@@ -21,10 +21,10 @@ it('the answer to a probe is well and has the time', () => {
   close();
 });
 
-const from = (memberId: bigint, more: object = {}): Record<string, string> => ({ ...ownHeaders({ ...own, memberId }), ...more });
+const from = (memberId: bigint, more: object = {}): Record<string, string> => ({ ...peerIdentityHeaders({ ...own, memberId }), ...more });
 
 let received: Message[];
-let refused: Refusal | undefined;
+let refused: RaftMessageRejection | undefined;
 let remotes: unknown[][];
 let streams: unknown[][];
 let port: PeerPort;
@@ -32,7 +32,7 @@ let port: PeerPort;
 beforeEach(() => {
   [received, refused, remotes, streams] = [[], undefined, [], []];
   port = new PeerPort(
-    { cluster: { isRemoved: (id: bigint) => id === 3n, isRemovedForGood: (id: bigint) => id === 3n } },
+    { cluster: { isRemoved: (id: bigint) => id === 3n, isDurablyRemoved: (id: bigint) => id === 3n } },
     {
       knows: (id: bigint) => id === 2n,
       addRemote: (...args: unknown[]) => remotes.push(args),
@@ -44,7 +44,7 @@ beforeEach(() => {
 });
 
 describe('a message', () => {
-  const message = MessageCodec.encode({ ...newMessage(MessageType.MsgHeartbeat, 1n), from: 2n });
+  const message = MessageCodec.encode({ ...newRaftMessage(MessageType.MsgHeartbeat, 1n), from: 2n });
 
   it('is taken from a member of this cluster', () => {
     expect(port.request('POST', '/raft', from(2n), message)).toMatchObject({
@@ -55,10 +55,10 @@ describe('a message', () => {
     expect(received).toMatchObject([{ from: 2n, type: MessageType.MsgHeartbeat }]);
   });
 
-  it.each<[Refusal, number, string]>([
-    [notRunning, 500, 'error processing raft message\n'],
-    [removedSender, 403, `{"message":"${removedSender}"}`],
-    [otherReceiver, 403, `{"message":"${otherReceiver}"}`],
+  it.each<[RaftMessageRejection, number, string]>([
+    [raftNotRunningMessage, 500, 'error processing raft message\n'],
+    [removedSenderMessage, 403, `{"message":"${removedSenderMessage}"}`],
+    [wrongReceiverMessage, 403, `{"message":"${wrongReceiverMessage}"}`],
   ])('that the transport refuses (%s) is answered with %i', (why, status, text) => {
     refused = why;
     const answer = port.request('POST', '/raft', from(2n), message);
@@ -66,8 +66,8 @@ describe('a message', () => {
   });
 
   it('that a member passes on for one that was removed does not tell that member to go', () => {
-    refused = removedSender;
-    const passedOn = MessageCodec.encode({ ...newMessage(MessageType.MsgReadIndex, 1n), from: 3n });
+    refused = removedSenderMessage;
+    const passedOn = MessageCodec.encode({ ...newRaftMessage(MessageType.MsgReadIndex, 1n), from: 3n });
     expect(port.request('POST', '/raft', from(2n), passedOn)).toMatchObject({ status: 204, text: '' });
   });
 
@@ -131,7 +131,7 @@ describe('a stream', () => {
 
 describe('a snapshot', () => {
   const encoded = MessageCodec.encode({
-    ...newMessage(MessageType.MsgSnap, 1n),
+    ...newRaftMessage(MessageType.MsgSnap, 1n),
     snapshot: { data: new Uint8Array(0), metadata: { index: 42, term: 2, confState: undefined } },
   });
   const head = Buffer.alloc(8);

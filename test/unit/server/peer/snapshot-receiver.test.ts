@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { type ReceiveError, receiveSnapshot } from '../../../../src/server/peer/snapshot-receiver.ts';
+import { type SnapshotReceiveError, receiveSnapshot } from '../../../../src/server/peer/snapshot-receiver.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -22,7 +22,7 @@ function framed(message: Message): Buffer {
 }
 
 interface Outcome {
-  readonly error: ReceiveError | undefined;
+  readonly error: SnapshotReceiveError | undefined;
   readonly index: number | undefined;
   readonly bytes: number;
 }
@@ -123,7 +123,7 @@ describe('a received database', () => {
     expect(t.paused).toBe(false);
   });
 
-  it.each<[string, (t: Transfer) => unknown, Partial<ReceiveError> & { text?: string }]>([
+  it.each<[string, (t: Transfer) => unknown, Partial<SnapshotReceiveError> & { text?: string }]>([
     ['breaks off', (t) => t.request.onAbort?.(), { kind: 'aborted' }],
     [
       'does not fit on the disk',
@@ -163,7 +163,7 @@ describe('what is no snapshot', () => {
   };
   const limit = 64 * 1024 * 1024;
 
-  it.each<[string, Buffer, ReceiveError]>([
+  it.each<[string, Buffer, SnapshotReceiveError]>([
     ['a message longer than any', sized(limit + 1), { kind: 'decode', text: 'error limit exceeded' }],
     ['a message that is none', Buffer.concat([sized(2), Buffer.from([0xff, 0xff])]), { kind: 'decode', text: 'unexpected EOF' }],
     ['a message of another type', framed({ ...snapshot(42), type: MessageType.MsgApp }), { kind: 'type' }],

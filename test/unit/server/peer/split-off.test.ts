@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { splitOffName } from '../../../../src/server/membership/note-names.ts';
-import { SplitOff } from '../../../../src/server/peer/split-off.ts';
+import { divergedPeersFileName } from '../../../../src/server/membership/note-names.ts';
+import { DivergedPeers } from '../../../../src/server/peer/split-off.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/split-off-1.txt'));
@@ -14,11 +14,11 @@ function newDisk(): MemoryDisk {
   disk.mkdir('member', 0o700);
   return disk;
 }
-const open = (disk: MemoryDisk): SplitOff => new SplitOff({ disk, log: silentLog, memberDir: 'member' });
+const open = (disk: MemoryDisk): DivergedPeers => new DivergedPeers({ disk, log: silentLog, memberDir: 'member' });
 
 it('the note of the first version that wrote one is read', () => {
   const disk = newDisk();
-  const file = disk.open(`member/${splitOffName}`, { write: true, create: true });
+  const file = disk.open(`member/${divergedPeersFileName}`, { write: true, create: true });
   file.write(sample, 0);
   file.close();
   const there = open(disk);
@@ -29,7 +29,7 @@ it('members that have split off are known after a restart', () => {
   const disk = newDisk();
   const first = open(disk);
   for (const id of [0xc0ffeen, 0x8e9e05c52164694dn, 0xc0ffeen]) first.add(id);
-  const file = disk.open(`member/${splitOffName}`, { write: false });
+  const file = disk.open(`member/${divergedPeersFileName}`, { write: false });
   const written = Buffer.alloc(file.size());
   file.read(written, 0);
   expect(written.toString()).toBe(sample.toString());
@@ -38,7 +38,7 @@ it('members that have split off are known after a restart', () => {
 
 it('a note that cannot be read keeps no member from its start', () => {
   const disk = newDisk();
-  disk.mkdir(`member/${splitOffName}`, 0o700);
+  disk.mkdir(`member/${divergedPeersFileName}`, 0o700);
   expect(open(disk).has(1n)).toBe(false);
 });
 

@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
-import { receiveStore } from '../../../../src/server/peer/store-receiver.ts';
-import { partialStoreName, Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
-import { indexReceived } from '../../../../src/server/start/index-received.ts';
+import { StoreTransferInbox } from '../../../../src/server/peer/store-inbox.ts';
+import { receiveStoreFiles } from '../../../../src/server/peer/store-receiver.ts';
+import { partialStoreDirName, Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
+import { indexReceivedStore } from '../../../../src/server/start/index-received.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { compare, open } from '../../store/revlog/harness.ts';
@@ -28,10 +28,10 @@ it('is there whole or not at all', async () => {
     let taken = false;
     const live = async (): Promise<void> => {
       try {
-        const buildIndex = (at: string): Promise<void> => indexReceived(at, { disk, clock, log: silentLog });
-        const inbox = new StoreInbox({ disk, clock, dir, databasePath: () => path, buildIndex });
+        const buildIndex = (at: string): Promise<void> => indexReceivedStore(at, { disk, clock, log: silentLog });
+        const inbox = new StoreTransferInbox({ disk, clock, dir, databasePath: () => path, buildIndex });
         const request = { pause: () => undefined, resume: () => undefined } as unknown as HttpRequest;
-        receiveStore(request, inbox, {
+        receiveStoreFiles(request, inbox, {
           begins: () => undefined,
           arrived: () => undefined,
           done: (refusal) => (taken = refusal === undefined),
@@ -56,7 +56,7 @@ it('is there whole or not at all', async () => {
     if (disk.stat(path) === undefined) {
       none++;
       // Raft had not heard of it. Received files stay, for the transfer to resume.
-      expect([taken, disk.list(dir).filter((name) => name !== partialStoreName)]).toEqual([false, []]);
+      expect([taken, disk.list(dir).filter((name) => name !== partialStoreDirName)]).toEqual([false, []]);
       continue;
     }
     whole++;

@@ -2,15 +2,15 @@
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import type { HeldFiles } from '../../../../src/server/peer/store-format.ts';
+import type { PeerStoreInventory } from '../../../../src/server/peer/store-format.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
-import { StoreInbox } from '../../../../src/server/peer/store-inbox.ts';
-import { receiveStore, type StoreRefusal } from '../../../../src/server/peer/store-receiver.ts';
-import { writeStore } from '../../../../src/server/peer/store-sender.ts';
-import { indexReceived } from '../../../../src/server/start/index-received.ts';
-import { pageLayout } from '../../../../src/store/index/page-format.ts';
+import { StoreTransferInbox } from '../../../../src/server/peer/store-inbox.ts';
+import { receiveStoreFiles, type StoreTransferRejection } from '../../../../src/server/peer/store-receiver.ts';
+import { writeStoreTransferBody } from '../../../../src/server/peer/store-sender.ts';
+import { indexReceivedStore } from '../../../../src/server/start/index-received.ts';
+import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import type { StoreFiles } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
@@ -19,7 +19,7 @@ import { compare, drawOp, drive, Model, open, settle } from '../../store/revlog/
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 export const snapshotOf = (index: number, term = 2): Message => ({
-  ...newMessage(MessageType.MsgSnap, 2n),
+  ...newRaftMessage(MessageType.MsgSnap, 2n),
   from: 1n,
   term,
   snapshot: { data: Buffer.from('members'), metadata: { index, term, confState: undefined } },
@@ -57,12 +57,12 @@ export class Leader {
   }
 
   /** The body of the request with which the store is sent. */
-  async body(held: HeldFiles['files'] = {}, term = 2, index: number = pageLayout.runs): Promise<Buffer> {
+  async body(held: PeerStoreInventory['files'] = {}, term = 2, index: number = indexPageLayout.runs): Promise<Buffer> {
     return this.bodyOf(await this.files(), held, term, index);
   }
 
   /** The same for files that were fixed before. */
-  async bodyOf(files: StoreFiles, held: HeldFiles['files'], term: number, index: number): Promise<Buffer> {
+  async bodyOf(files: StoreFiles, held: PeerStoreInventory['files'], term: number, index: number): Promise<Buffer> {
     const pieces: Buffer[] = [];
     const to = {
       isOver: false,
@@ -79,21 +79,21 @@ export class Leader {
       held: { format: 1, index, isBusy: false, files: held },
       thread,
     };
-    await settle(this.clock, writeStore(to, options));
+    await settle(this.clock, writeStoreTransferBody(to, options));
     files.release();
     return Buffer.concat(pieces);
   }
 }
 
 export interface Outcome {
-  readonly refusal: StoreRefusal | undefined;
+  readonly refusal: StoreTransferRejection | undefined;
   readonly index: number | undefined;
 }
 
 export class Receiver {
   readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
-  inbox: StoreInbox;
+  inbox: StoreTransferInbox;
   freeBytes = 2 ** 40;
 
   constructor() {
@@ -110,14 +110,14 @@ export class Receiver {
     this.inbox = this.#openInbox();
   }
 
-  #openInbox(): StoreInbox {
+  #openInbox(): StoreTransferInbox {
     const { disk, clock } = this;
-    return new StoreInbox({
+    return new StoreTransferInbox({
       disk,
       clock,
       dir: 'snap',
       databasePath: (index) => `snap/${index}.snap.db`,
-      buildIndex: (dir) => indexReceived(dir, { disk, clock, log: silentLog }),
+      buildIndex: (dir) => indexReceivedStore(dir, { disk, clock, log: silentLog }),
     });
   }
 
@@ -150,7 +150,7 @@ export class Delivered {
   readonly request = { pause: () => (this.paused = true), resume: () => (this.paused = false) } as unknown as HttpRequest;
 
   constructor({ inbox }: Receiver) {
-    receiveStore(this.request, inbox, {
+    receiveStoreFiles(this.request, inbox, {
       begins: () => this.begun++,
       arrived: () => this.arrived++,
       done: (refusal, message) => this.outcomes.push({ refusal, index: message?.snapshot?.metadata?.index }),

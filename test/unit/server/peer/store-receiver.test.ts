@@ -1,9 +1,9 @@
 // A store that arrives as files: it is whole or not there, whatever is cut off, damaged or full, and what has arrived counts for the next delivery.
 import { describe, expect, it } from 'vitest';
-import { parseHeld } from '../../../../src/server/peer/store-format.ts';
-import { segmentName } from '../../../../src/store/revlog/format.ts';
+import { parsePeerStoreInventory } from '../../../../src/server/peer/store-format.ts';
+import { formatSegmentName } from '../../../../src/store/revlog/format.ts';
 import { type Delivered, Leader, Receiver, snapshotOf } from './store-delivery.ts';
-import { framedMessage } from '../../../../src/server/peer/snapshot-sender.ts';
+import { lengthPrefixedRaftMessage } from '../../../../src/server/peer/snapshot-sender.ts';
 
 const mebibyte = 1024 * 1024;
 const held = (r: Receiver): string[] => Object.keys(r.inbox.held.files);
@@ -35,7 +35,7 @@ describe('a store', () => {
     expect(r.disk.list('snap/tmp-store')).toHaveLength(kept.length);
     // The leader goes on as well.
     leader.change(300);
-    const second = await leader.body(parseHeld(JSON.stringify(r.inbox.held))?.files);
+    const second = await leader.body(parsePeerStoreInventory(JSON.stringify(r.inbox.held))?.files);
     const whole = await leader.body();
     const bytes = Object.entries(r.inbox.held.files).reduce((sum, [name, file]) => sum + (name.endsWith('.seg') ? file.bytes : 0), 0);
     expect(bytes).toBeGreaterThan(50_000);
@@ -161,8 +161,8 @@ describe('a delivery', () => {
       length.writeUInt32BE(text.length);
       return Buffer.concat([length, text]);
     };
-    const d = r.begin().send(framedMessage(snapshotOf(5)));
-    return d.send(json({ bytes: 1, kept: [] })).send(json({ name: segmentName(1, 1, 0), bytes: 64 * mebibyte }));
+    const d = r.begin().send(lengthPrefixedRaftMessage(snapshotOf(5)));
+    return d.send(json({ bytes: 1, kept: [] })).send(json({ name: formatSegmentName(1, 1, 0), bytes: 64 * mebibyte }));
   }
 
   it('comes no faster than the disk takes it', async () => {

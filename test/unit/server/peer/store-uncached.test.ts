@@ -1,7 +1,7 @@
 // Which files of a store travel past the system's page cache.
 import { expect, it } from 'vitest';
-import { type Disk, uncachedBytesMin } from '../../../../src/base/disk.ts';
-import { pageLayout } from '../../../../src/store/index/page-format.ts';
+import { type Disk, pageCacheBypassBytesMin } from '../../../../src/base/disk.ts';
+import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import { Leader, Receiver } from './store-delivery.ts';
 
 /** Counts the bytes that the threads of a disk move with the hint. */
@@ -21,9 +21,9 @@ function countUncached(disk: Disk): { bytes: number } {
 }
 
 it.each([
-  ['none of a small store', 0, pageLayout.runs],
-  ['the segments of a large store, and not its index', uncachedBytesMin, pageLayout.runs],
-  ['none on a member that has to build the index', uncachedBytesMin, 0],
+  ['none of a small store', 0, indexPageLayout.runs],
+  ['the segments of a large store, and not its index', pageCacheBypassBytesMin, indexPageLayout.runs],
+  ['none on a member that has to build the index', pageCacheBypassBytesMin, 0],
 ])('%s', async (_, moreBytes, layout) => {
   const [leader, receiver] = [new Leader(), new Receiver()];
   const files = await leader.files();

@@ -4,11 +4,11 @@ import type { ClientRequest } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { encoderOf } from '../../../../src/server/peer/framing.ts';
+import { createPeerStreamEncoder } from '../../../../src/server/peer/framing.ts';
 import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { StreamReader } from '../../../../src/server/peer/stream-reader.ts';
+import { PeerStreamReader } from '../../../../src/server/peer/stream-reader.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 /** A request that this test answers. */
@@ -46,7 +46,7 @@ let warnings: unknown[];
 let messages: Message[];
 let received: number;
 let refuses: Error | undefined;
-let reader: StreamReader;
+let reader: PeerStreamReader;
 
 beforeEach(() => {
   clock = new FakeClock();
@@ -58,7 +58,7 @@ beforeEach(() => {
     dials.push(dial);
     return dial as unknown as ClientRequest;
   };
-  reader = new StreamReader({
+  reader = new PeerStreamReader({
     kind: 'message',
     own: { memberId: 0x1an, clusterId: 0x9cn, serverVersion: '3.7.1', peerUrls: () => ['http://a:1'] },
     peer: 0x2bn,
@@ -81,8 +81,8 @@ const runTo = (ms: number): void => {
   clock.now = ms;
 };
 const framed = (index: number): Uint8Array => {
-  const encoder = encoderOf('message');
-  encoder.message({ ...newMessage(MessageType.MsgAppResp, 0x1an), from: 0x2bn, index });
+  const encoder = createPeerStreamEncoder('message');
+  encoder.message({ ...newRaftMessage(MessageType.MsgAppResp, 0x1an), from: 0x2bn, index });
   return encoder.take();
 };
 const dialling = 'dial 2b on stream Message';

@@ -1,10 +1,10 @@
 // The sending end of a stream: what goes into one write, when a peer that takes nothing is cut, and who is told.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
-import { newMessage } from '../../../../src/raft/message.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
-import { decoderOf } from '../../../../src/server/peer/framing.ts';
-import { StreamWriter } from '../../../../src/server/peer/stream-writer.ts';
+import { createPeerStreamDecoder } from '../../../../src/server/peer/framing.ts';
+import { PeerStreamWriter } from '../../../../src/server/peer/stream-writer.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -24,14 +24,14 @@ class Response {
 let clock: FakeClock;
 let told: string[];
 let sent: number[];
-let writer: StreamWriter;
+let writer: PeerStreamWriter;
 let response: Response;
 const asHttp = (r: Response): HttpResponse => r as unknown as HttpResponse;
 
 beforeEach(() => {
   clock = new FakeClock();
   [told, sent] = [[], []];
-  writer = new StreamWriter({
+  writer = new PeerStreamWriter({
     kind: 'message',
     clock,
     writeTimeoutMs: 5000,
@@ -42,11 +42,11 @@ beforeEach(() => {
   response = new Response();
 });
 
-const message = (index = 1): Message => ({ ...newMessage(MessageType.MsgAppResp, 2n), from: 1n, index });
+const message = (index = 1): Message => ({ ...newRaftMessage(MessageType.MsgAppResp, 2n), from: 1n, index });
 /** Indexes of the messages in a write; a heartbeat is none. */
 const indexesIn = (bytes: Uint8Array | undefined): number[] => {
   const found: number[] = [];
-  if (bytes !== undefined) decoderOf('message', { local: 2n, remote: 1n }).push(Buffer.from(bytes), (m) => found.push(m.index));
+  if (bytes !== undefined) createPeerStreamDecoder('message', { local: 2n, remote: 1n }).push(Buffer.from(bytes), (m) => found.push(m.index));
   return found;
 };
 
@@ -72,7 +72,7 @@ it('messages of one turn leave in one write', () => {
 });
 
 it('raft’s heartbeats go as other messages do, unless a failpoint loses them and those of the link', () => {
-  const heartbeat = (index: number): Message => ({ ...newMessage(MessageType.MsgHeartbeat, 2n), from: 1n, index });
+  const heartbeat = (index: number): Message => ({ ...newRaftMessage(MessageType.MsgHeartbeat, 2n), from: 1n, index });
   writer.attach(asHttp(response));
   expect(writer.send(heartbeat(8))).toBe(true);
   writer.flush();

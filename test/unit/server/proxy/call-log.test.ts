@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';
-import { callLog } from '../../../../src/server/proxy/call-log.ts';
-import type { HandledCall } from '../../../../src/wire/observer.ts';
+import { createGrpcCallLogger } from '../../../../src/server/proxy/call-log.ts';
+import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
 import { keptLog } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -12,13 +12,13 @@ it('a call is told when it begins and when it has ended, also to who counts call
   const counted: unknown[] = [];
   const inner = {
     started: () => void counted.push('started'),
-    handled: (_call: HandledCall, code: Code, ms: number) => void counted.push([code, ms]),
+    handled: (_call: CompletedCallInfo, code: Code, ms: number) => void counted.push([code, ms]),
     received: (bytes: number) => void counted.push(`received ${bytes}`),
     sent: (bytes: number) => void counted.push(`sent ${bytes}`),
   };
   const clock = new FakeClock({ startMs: 1000 });
-  const observer = callLog({ method: () => inner }, log, clock);
-  const call = { peer: { address: '10.0.0.1:5' } } as HandledCall;
+  const observer = createGrpcCallLogger({ method: () => inner }, log, clock);
+  const call = { peer: { address: '10.0.0.1:5' } } as CompletedCallInfo;
   const range = observer.method(KV.range as never);
   range.started();
   range.received(3);
@@ -56,7 +56,7 @@ it.each([
 ] as const)('%s: codes %j', (level, codes) => {
   const { log, lines } = keptLog();
   const inner = { started() {}, handled() {}, received() {}, sent() {} };
-  const observer = callLog({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(KV.range as never);
-  for (const code of codes) observer.handled({ peer: { address: '' } } as HandledCall, code, 0);
+  const observer = createGrpcCallLogger({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(KV.range as never);
+  for (const code of codes) observer.handled({ peer: { address: '' } } as CompletedCallInfo, code, 0);
   expect(lines.map((l) => l.level)).toEqual(codes.map(() => level));
 });

@@ -4,7 +4,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { callAt, turns } from './fake-members.ts';
 
@@ -52,7 +52,7 @@ async function start(): Promise<{ readonly proxy: ClusterProxy; readonly members
     resolverPrefix: 'p',
     resolverTtlSeconds: 60,
   } as unknown as ConstructorParameters<typeof ClusterProxy>[0]);
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   proxy.register(table);
   await turns();
   const members = (): string[] => {

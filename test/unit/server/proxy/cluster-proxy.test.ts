@@ -4,7 +4,7 @@ import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 
 it('a proxy alone names itself', async () => {
@@ -16,7 +16,7 @@ it('a proxy alone names itself', async () => {
     resolverPrefix: '',
     resolverTtlSeconds: 0,
   } as unknown as ConstructorParameters<typeof ClusterProxy>[0]);
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   proxy.register(table);
   const channel = new InProcessChannel({ table, clock: new RealClock(), onHandlerError: (e) => expect.unreachable(String(e)) });
   const { members } = await channel.unary(Cluster.memberList, {});

@@ -1,10 +1,10 @@
 /** Members that a test speaks for, and clients of the proxy that it is: each message by hand, in the order that matters. */
 import type { MethodDef } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { RpcError, type Status } from '../../../../src/api/status.ts';
-import type { Slot } from '../../../../src/client/balancer.ts';
+import type { BalancerEndpoint } from '../../../../src/client/balancer.ts';
 import type { CallLayer } from '../../../../src/client/layer.ts';
-import type { HandlerTable, PeerInfo, StreamCall, UnaryCall } from '../../../../src/wire/call.ts';
+import type { GrpcHandlerTable, CallPeerInfo, StreamCall, UnaryCall } from '../../../../src/wire/call.ts';
 import type { CallOptions, ClientStream } from '../../../../src/wire/channel.ts';
 
 /** What was begun in this turn has come as far as it can without an answer. */
@@ -39,7 +39,7 @@ export class MemberStream implements ClientStream<unknown, unknown> {
     this.options = options;
   }
 
-  send(request: Init<unknown>): void {
+  send(request: MessageInit<unknown>): void {
     this.sent.push(request as Record<string, unknown>);
   }
   halfClose(): void {
@@ -77,7 +77,7 @@ export class FakeMembers implements CallLayer {
   /** Refuses new streams. */
   away: Status | Error | undefined;
 
-  call<Req, Res>(method: MethodDef<Req, Res>, request: Init<Req>, options: CallOptions = {}): Promise<Res> {
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     return new Promise((resolve, reject) => {
       this.calls.push({
         method: method.name,
@@ -95,13 +95,13 @@ export class FakeMembers implements CallLayer {
     });
   }
 
-  stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: Slot }> {
+  stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
     if (this.away !== undefined) return Promise.reject(this.away instanceof Error ? this.away : new RpcError(this.away));
     const stream = new MemberStream(method as MethodDef, options);
     this.streams.push(stream);
     return Promise.resolve({
       stream: stream as unknown as ClientStream<Req, Res>,
-      slot: { endpoint: { text: 'member' } } as unknown as Slot,
+      slot: { endpoint: { text: 'member' } } as unknown as BalancerEndpoint,
     });
   }
 
@@ -131,7 +131,7 @@ export class ClientCall {
   bufferedBytes = 0;
   readonly #call: StreamCall<unknown, unknown>;
 
-  constructor(table: HandlerTable, method: MethodDef<never, never> | MethodDef, metadata: Readonly<Record<string, string>> = {}) {
+  constructor(table: GrpcHandlerTable, method: MethodDef<never, never> | MethodDef, metadata: Readonly<Record<string, string>> = {}) {
     const { response } = method as MethodDef;
     const take = (bytes: Uint8Array): boolean => {
       if (this.status === undefined) this.got.push(response.decode(bytes) as Record<string, unknown>);
@@ -198,10 +198,10 @@ export interface Answered {
 
 /** A unary call of a client of the proxy; what comes of it shows in the result. */
 export function callAt<Req, Res>(
-  table: HandlerTable,
+  table: GrpcHandlerTable,
   method: MethodDef<Req, Res>,
-  request: Init<Req>,
-  more: { readonly metadata?: Readonly<Record<string, string>>; readonly deadline?: number; readonly peer?: PeerInfo } = {},
+  request: MessageInit<Req>,
+  more: { readonly metadata?: Readonly<Record<string, string>>; readonly deadline?: number; readonly peer?: CallPeerInfo } = {},
 ): Answered {
   const result: { -readonly [K in keyof Answered]: Answered[K] } = {
     response: undefined,

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import type { Client } from '../../../../src/client/client.ts';
-import { type ProxyPages, proxyRoutes } from '../../../../src/server/proxy/http.ts';
+import { type ProxyRoutesOptions, createProxyHttpHandler } from '../../../../src/server/proxy/http.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { keptLog, type Line } from '../bootstrap/harness.ts';
 
@@ -26,10 +26,10 @@ beforeEach(() => {
   readError = undefined;
 });
 
-function get(path: string, more: Partial<ProxyPages> = {}, request: Partial<HttpRequest> = {}): Promise<Reply> {
+function get(path: string, more: Partial<ProxyRoutesOptions> = {}, request: Partial<HttpRequest> = {}): Promise<Reply> {
   const kept = keptLog();
   lines = kept.lines;
-  const routes = proxyRoutes({
+  const routes = createProxyHttpHandler({
     log: kept.log,
     upstream: reader as unknown as Client,
     own: undefined,
@@ -69,7 +69,7 @@ describe('metrics', () => {
 });
 
 it('profiles are served where they are wanted; nothing else is there', async () => {
-  const profiles: ProxyPages['profiles'] = (_request, response) => response.end('profile');
+  const profiles: ProxyRoutesOptions['profiles'] = (_request, response) => response.end('profile');
   expect((await get('/debug/pprof/heap', { profiles })).body).toBe('profile');
   for (const reply of [await get('/debug/pprof/heap'), await get('/other', { profiles }), await get('/')])
     expect([reply.status, reply.body]).toEqual([404, '404 page not found\n']);

@@ -1,9 +1,9 @@
 // Who may share answers, watches and renewals at the proxy.
 import { expect, it } from 'vitest';
-import { credentialsOf, identityOf } from '../../../../src/server/proxy/identity.ts';
+import { credentialsCacheKey, identityFromMetadata } from '../../../../src/server/proxy/identity.ts';
 
-const of = (metadata: Readonly<Record<string, string | Uint8Array>>): ReturnType<typeof identityOf> =>
-  identityOf(new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])));
+const of = (metadata: Readonly<Record<string, string | Uint8Array>>): ReturnType<typeof identityFromMetadata> =>
+  identityFromMetadata(new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])));
 
 it('is told by what members read of a call, and by nothing else', () => {
   const nobody = of({ 'user-agent': 'x', token: '', 'authorization-bin': Uint8Array.of(1) });
@@ -17,9 +17,9 @@ it('is told by what members read of a call, and by nothing else', () => {
 });
 
 it('answers are shared by credentials alone: whether one asks for a leader says nothing about what it may read', () => {
-  expect(credentialsOf(of({ hasleader: 'true' }))).toBe(credentialsOf(of({})));
-  expect(credentialsOf(of({ token: 'ann', hasleader: 'true' }))).toBe(credentialsOf(of({ token: 'ann' })));
-  const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(credentialsOf);
+  expect(credentialsCacheKey(of({ hasleader: 'true' }))).toBe(credentialsCacheKey(of({})));
+  expect(credentialsCacheKey(of({ token: 'ann', hasleader: 'true' }))).toBe(credentialsCacheKey(of({ token: 'ann' })));
+  const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(credentialsCacheKey);
   expect(new Set(all).size).toBe(4);
-  expect(credentialsOf(of({}))).toBe('');
+  expect(credentialsCacheKey(of({}))).toBe('');
 });

@@ -3,28 +3,28 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Auth, KV, Lock, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
 import { Gauge } from '../../../../src/base/metrics.ts';
-import { passClearing, registerAuthProxy, registerKvProxy } from '../../../../src/server/proxy/kv-proxy.ts';
+import { forwardAndClearCache, registerAuthProxy, registerKvProxy } from '../../../../src/server/proxy/kv-proxy.ts';
 import type { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
-import { Upstream } from '../../../../src/server/proxy/upstream.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { type Answered, callAt, FakeMembers, turns } from './fake-members.ts';
 
 let members: FakeMembers;
-let table: HandlerTable;
+let table: GrpcHandlerTable;
 let cache: RangeCache;
 let metrics: Pick<ProxyMetrics, 'cacheHits' | 'cacheMisses'>;
 beforeEach(() => {
   const clock = new FakeClock({ startMs: 1000 });
   members = new FakeMembers();
-  table = new HandlerTable();
+  table = new GrpcHandlerTable();
   cache = new RangeCache(new Gauge(), clock);
   metrics = { cacheHits: new Gauge(), cacheMisses: new Gauge() };
-  const upstream = new Upstream(members, clock, false);
+  const upstream = new ProxyUpstream(members, clock, false);
   registerKvProxy(table, upstream, cache, metrics as ProxyMetrics);
   registerAuthProxy(table, upstream, cache);
-  passClearing(table, Lock.unlock as MethodDef, upstream, cache);
+  forwardAndClearCache(table, Lock.unlock as MethodDef, upstream, cache);
 });
 
 const b = (text: string): Uint8Array => Buffer.from(text);

@@ -5,20 +5,20 @@ import { Code, errors } from '../../../../src/api/status.ts';
 import { Gauge } from '../../../../src/base/metrics.ts';
 import { registerLeaseProxy } from '../../../../src/server/proxy/lease-proxy.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
-import { Upstream } from '../../../../src/server/proxy/upstream.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { callAt, ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
 
 const clock = new FakeClock({ startMs: 1000 });
 let members: FakeMembers;
-let table: HandlerTable;
+let table: GrpcHandlerTable;
 let cache: RangeCache;
 function start(): void {
   members = new FakeMembers();
-  table = new HandlerTable();
+  table = new GrpcHandlerTable();
   cache = new RangeCache(new Gauge(), clock);
-  registerLeaseProxy(table, new Upstream(members, clock, false), cache);
+  registerLeaseProxy(table, new ProxyUpstream(members, clock, false), cache);
 }
 start();
 afterEach(start);

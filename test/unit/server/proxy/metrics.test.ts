@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';
-import { ProxyMetrics, typeOf } from '../../../../src/server/proxy/metrics.ts';
-import type { HandledCall } from '../../../../src/wire/observer.ts';
+import { ProxyMetrics, grpcMethodType } from '../../../../src/server/proxy/metrics.ts';
+import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
 
 it('a call is counted with its method, its shape and its end', () => {
   const one = (value: number) => (): number => value;
@@ -21,7 +21,7 @@ it('a call is counted with its method, its shape and its end', () => {
   range.received(100);
   range.sent(100);
   range.sent(100);
-  range.handled({} as HandledCall, Code.NotFound, 1);
+  range.handled({} as CompletedCallInfo, Code.NotFound, 1);
   observer.method(Watch.watch as never).started();
   const lines = metrics.registry
     .text()
@@ -51,5 +51,5 @@ it.each([
   [true, false, 'client_stream'],
   [true, true, 'bidi_stream'],
 ])('requests stream: %s, answers stream: %s: %s', (requestStream, responseStream, type) => {
-  expect(typeOf({ requestStream, responseStream })).toBe(type);
+  expect(grpcMethodType({ requestStream, responseStream })).toBe(type);
 });

@@ -3,20 +3,20 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { RangeResponse, SnapshotResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
-import { statusOf, Upstream } from '../../../../src/server/proxy/upstream.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { upstreamErrorStatus, ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { callAt, ClientCall, FakeMembers } from './fake-members.ts';
 
 const clock = new FakeClock({ startMs: 1000 });
 let members: FakeMembers;
-let table: HandlerTable;
+let table: GrpcHandlerTable;
 const open = (raw: boolean): void => {
   members = new FakeMembers();
-  table = new HandlerTable();
-  const upstream = new Upstream(members, clock, raw);
+  table = new GrpcHandlerTable();
+  const upstream = new ProxyUpstream(members, clock, raw);
   upstream.pass(table, KV.range);
-  upstream.passStream(table, Maintenance.snapshot);
+  upstream.forwardStream(table, Maintenance.snapshot);
 };
 beforeEach(() => open(false));
 const away = { code: Code.Unavailable, message: 'away' };
@@ -104,6 +104,6 @@ describe('an answer that is a stream', () => {
 });
 
 it('what is no answer of a member is told all the same', () => {
-  expect(statusOf(new RpcError(away))).toEqual(away);
-  expect([statusOf(new Error('why')), statusOf('why')]).toEqual(Array.from({ length: 2 }, () => ({ code: Code.Unknown, message: 'why' })));
+  expect(upstreamErrorStatus(new RpcError(away))).toEqual(away);
+  expect([upstreamErrorStatus(new Error('why')), upstreamErrorStatus('why')]).toEqual(Array.from({ length: 2 }, () => ({ code: Code.Unknown, message: 'why' })));
 });

@@ -2,15 +2,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
-import { processFigures } from '../../../../src/host/process-figures.ts';
+import { processMetricReaders } from '../../../../src/host/process-figures.ts';
 import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import {
-  broadcastOf,
-  EncodedBatch,
-  encodeHeader,
-  type Receiver,
-  type WatchGroup,
-  WatchHub,
+  broadcastForReceiver,
+  EncodedEventBatch,
+  encodeWatchHeader,
+  type WatchReceiver,
+  type ProxyWatchGroup,
+  ProxyWatchHub,
 } from '../../../../src/server/proxy/watch-group.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { FakeMembers, type MemberStream, turns } from './fake-members.ts';
@@ -19,18 +19,18 @@ const none = new Uint8Array(0);
 const key = Buffer.from('k');
 let clock: FakeClock;
 let members: FakeMembers;
-let hub: WatchHub;
-let group: WatchGroup;
+let hub: ProxyWatchHub;
+let group: ProxyWatchGroup;
 let idle: number;
 beforeEach(() => {
   clock = new FakeClock({ startMs: 1000 });
   members = new FakeMembers();
   idle = 0;
-  hub = new WatchHub({
+  hub = new ProxyWatchHub({
     identity: { key: '', metadata: {}, requireLeader: false },
     layer: members,
     clock,
-    metrics: new ProxyMetrics({ ...processFigures, startSeconds: () => 0 }),
+    metrics: new ProxyMetrics({ ...processMetricReaders, startSeconds: () => 0 }),
     onEvents: () => undefined,
     onIdle: () => void idle++,
   });
@@ -38,14 +38,14 @@ beforeEach(() => {
   group = hub.group(key, none, false);
 });
 
-class Watching implements Receiver {
+class Watching implements WatchReceiver {
   nextRevision: number;
   readonly told: string[] = [];
 
   constructor(nextRevision: number) {
     this.nextRevision = nextRevision;
   }
-  events(_header: Uint8Array, batch: EncodedBatch): void {
+  events(_header: Uint8Array, batch: EncodedEventBatch): void {
     this.told.push(`${batch.firstRevision}-${batch.lastRevision}`);
     this.nextRevision = batch.lastRevision + 1;
   }
@@ -78,8 +78,8 @@ function join(nextRevision: number, fromNow = false, at = 10): Watching {
   return receiver;
 }
 /** Numbers of the watches in which watchers are. */
-const places = (...receivers: readonly Receiver[]): number[] => {
-  const found = receivers.map((r) => broadcastOf(r));
+const places = (...receivers: readonly WatchReceiver[]): number[] => {
+  const found = receivers.map((r) => broadcastForReceiver(r));
   return found.map((b) => found.indexOf(b));
 };
 
@@ -181,7 +181,7 @@ describe('two watches of one range', () => {
     expect(pauses).toEqual([250, 500, 1000, 2000, 4000, 8000, 8000]);
     expect(sent()).toEqual(Array.from({ length: 7 }, () => 'progressRequest'));
     // With one left there is nothing to ask for, and the next two begin anew.
-    broadcastOf(old)?.remove(old);
+    broadcastForReceiver(old)?.remove(old);
     expect(clock.idle).toBe(true);
     const again = join(3);
     const before = clock.mono();
@@ -192,7 +192,7 @@ describe('two watches of one range', () => {
   it('and a third go on being asked when one leaves', async () => {
     const all = [join(3), join(2), join(11, true)] as const;
     await turns();
-    broadcastOf(all[1])?.remove(all[1]);
+    broadcastForReceiver(all[1])?.remove(all[1]);
     sent();
     clock.fire();
     expect(sent()).toEqual(['progressRequest']);
@@ -220,9 +220,9 @@ describe('an answer for all watches', () => {
     confirm(0);
     events(0, 15);
     mark(0, 12);
-    expect(broadcastOf(a)?.nextRevision).toBe(16);
+    expect(broadcastForReceiver(a)?.nextRevision).toBe(16);
     mark(0, 20);
-    expect(broadcastOf(a)?.nextRevision).toBe(21);
+    expect(broadcastForReceiver(a)?.nextRevision).toBe(21);
   });
 });
 
@@ -232,10 +232,10 @@ describe('the end', () => {
     await turns();
     confirm(0);
     sent();
-    const broadcast = broadcastOf(a);
+    const broadcast = broadcastForReceiver(a);
     broadcast?.remove(a);
     broadcast?.remove(a);
-    expect([broadcastOf(a), sent()]).toEqual([undefined, []]);
+    expect([broadcastForReceiver(a), sent()]).toEqual([undefined, []]);
     broadcast?.remove(b);
     expect(stream().cancelled).toBe(true);
     // The range is forgotten, and made anew.
@@ -252,8 +252,8 @@ describe('the end', () => {
     await turns();
     confirm(0);
     a.events = () => {
-      broadcastOf(a)?.remove(a);
-      broadcastOf(b)?.remove(b);
+      broadcastForReceiver(a)?.remove(a);
+      broadcastForReceiver(b)?.remove(b);
     };
     events(0, 11);
     events(0, 12);
@@ -264,9 +264,9 @@ describe('the end', () => {
     const [a, b] = [join(11, true), join(11, true)];
     await turns();
     confirm(0);
-    broadcastOf(b)?.remove(b);
+    broadcastForReceiver(b)?.remove(b);
     stream().say({ watchId: 0, canceled: true, compactRevision: 50, cancelReason: 'r' });
-    expect([a.told, b.told, broadcastOf(a)]).toEqual([['canceled 50 r'], [], undefined]);
+    expect([a.told, b.told, broadcastForReceiver(a)]).toEqual([['canceled 50 r'], [], undefined]);
     expect(hub.group(key, none, false)).not.toBe(group);
   });
 });
@@ -283,9 +283,9 @@ describe('what is encoded', () => {
 
   it('once for all reads as the answer of a member', () => {
     for (const revisions of [[4], [4, 5]]) {
-      const batch = new EncodedBatch(revisions.map(event));
+      const batch = new EncodedEventBatch(revisions.map(event));
       expect([batch.firstRevision, batch.lastRevision]).toEqual([4, revisions.at(-1)]);
-      const read = WatchResponse.decode(Buffer.concat([encodeHeader({ clusterId: 2n ** 64n - 1n, revision: 7 }), batch.whole]));
+      const read = WatchResponse.decode(Buffer.concat([encodeWatchHeader({ clusterId: 2n ** 64n - 1n, revision: 7 }), batch.whole]));
       expect(read).toMatchObject({
         header: { clusterId: 2n ** 64n - 1n, revision: 7 },
         events: revisions.map((modRevision) => ({ kv: { modRevision } })),
@@ -295,8 +295,8 @@ describe('what is encoded', () => {
   });
 
   it('is a header with another revision, or none at all', () => {
-    expect(WatchResponse.decode(encodeHeader({ memberId: 3n, revision: 7 }, 9)).header).toMatchObject({ memberId: 3n, revision: 9 });
-    expect(WatchResponse.decode(encodeHeader(undefined, 9)).header).toMatchObject({ revision: 9 });
-    expect(encodeHeader(undefined)).toHaveLength(0);
+    expect(WatchResponse.decode(encodeWatchHeader({ memberId: 3n, revision: 7 }, 9)).header).toMatchObject({ memberId: 3n, revision: 9 });
+    expect(WatchResponse.decode(encodeWatchHeader(undefined, 9)).header).toMatchObject({ revision: 9 });
+    expect(encodeWatchHeader(undefined)).toHaveLength(0);
   });
 });

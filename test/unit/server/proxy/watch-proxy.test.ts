@@ -2,32 +2,32 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
-import { Code, errors, statusText } from '../../../../src/api/status.ts';
+import { Code, errors, formatGrpcStatus } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { processFigures } from '../../../../src/host/process-figures.ts';
+import { processMetricReaders } from '../../../../src/host/process-figures.ts';
 import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
-import { Upstream } from '../../../../src/server/proxy/upstream.ts';
-import { EncodedBatch } from '../../../../src/server/proxy/watch-group.ts';
+import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
+import { EncodedEventBatch } from '../../../../src/server/proxy/watch-group.ts';
 import { WatchProxy } from '../../../../src/server/proxy/watch-proxy.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
 
 let clock: FakeClock;
 let members: FakeMembers;
-let table: HandlerTable;
+let table: GrpcHandlerTable;
 let cache: RangeCache;
 let metrics: ProxyMetrics;
 const clients: ClientCall[] = [];
 beforeEach(() => {
   clock = new FakeClock({ startMs: 1000 });
   members = new FakeMembers();
-  table = new HandlerTable();
-  metrics = new ProxyMetrics({ ...processFigures, startSeconds: () => 0 });
+  table = new GrpcHandlerTable();
+  metrics = new ProxyMetrics({ ...processMetricReaders, startSeconds: () => 0 });
   cache = new RangeCache(metrics.cacheKeys, clock);
-  new WatchProxy({ upstream: new Upstream(members, clock, false), metrics, cache, log: silentLog }).register(table);
+  new WatchProxy({ upstream: new ProxyUpstream(members, clock, false), metrics, cache, log: silentLog }).register(table);
 });
 afterEach(async () => {
   for (const c of clients.splice(0)) await c.cancel();
@@ -238,7 +238,7 @@ describe('events', () => {
     await create(a, { watchId: 2 });
     confirm(0);
     const mib = 1024 * 1024;
-    const around = new EncodedBatch([put(11, 'x'.repeat(mib)) as Event]).whole.length - mib;
+    const around = new EncodedEventBatch([put(11, 'x'.repeat(mib)) as Event]).whole.length - mib;
     const sized = (bytes: number): object => put(11, 'x'.repeat(bytes - around));
     events(0, sized(mib), sized(mib), sized(mib - 1), put(11));
     expect(seen(a)).toEqual(['1: put@11 …', '1: put@11 put@11 …', '1: put@11', '2: put@11 put@11 put@11 put@11']);
@@ -443,7 +443,7 @@ describe('an end', () => {
       const retried = { code: Code.Unavailable, message: errors.invalidAuthToken.message };
       const [a, b] = [client({ token: 'ann' }), client({ token: 'ann' })];
       for (const call of [a, b]) await create(call);
-      stream().say({ created: true, canceled: true, watchId: -1, cancelReason: statusText(errors[name]), ...header(10) });
+      stream().say({ created: true, canceled: true, watchId: -1, cancelReason: formatGrpcStatus(errors[name]), ...header(10) });
       expect([a.status, b.status]).toEqual([retried, retried]);
       const c = client({ token: 'bob' });
       await create(c);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Backup, type ChangesRequest, type ChangesResponse } from '../../../../src/api/gen/tsetcdpb.ts';
 import { KV } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
 import { type Opened, Services } from './lone-member.ts';
 
@@ -35,7 +35,7 @@ it('names the rows that a compaction left, and sends a file with the later ones'
   expect([keptIn(all), all.end?.code, new Set(all.got.map((m) => m.compacted))]).toEqual([[], 0, new Set([0])]);
   expect(all.got.reduce((sum, m) => sum + m.blob.length, 0)).toBe(401_408 + 32);
   expect(all.got.at(-1)?.remainingBytes).toBe(0);
-  await services.channel.unary(KV.deleteRange, { key: utf8('b') });
+  await services.channel.unary(KV.deleteRange, { key: utf8Bytes('b') });
   await services.put('c');
   await services.put('e');
   await new Promise<void>((resolve) => member.kv.compact(9, () => resolve()));

@@ -3,12 +3,12 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { Cluster, Election, KV, Lease, Lock, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { emptyBytes, fromLatin1, latin1, utf8 } from '../../../../src/base/bytes.ts';
-import { checkedPeerUrls } from '../../../../src/server/services/cluster.ts';
+import { emptyBytes, latin1ToBytes, bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { normalizePeerUrls } from '../../../../src/server/services/cluster.ts';
 import { until } from '../../../support/wait.mjs';
 import { refusal, Services } from './lone-member.ts';
 
-const key = utf8('k');
+const key = utf8Bytes('k');
 const openEnd = new Uint8Array(1);
 
 describe('admission', () => {
@@ -91,11 +91,11 @@ describe('range', () => {
     const services = new Services();
     const n = 20_000;
     const txn = services.member.kv.write();
-    for (let i = 0; i < n; i++) txn.put(utf8(`k${String(i).padStart(6, '0')}`), utf8(`v${i}`), 0n);
+    for (let i = 0; i < n; i++) txn.put(utf8Bytes(`k${String(i).padStart(6, '0')}`), utf8Bytes(`v${i}`), 0n);
     txn.end();
     const all = await services.channel.unary(KV.range, { key: openEnd, rangeEnd: openEnd });
     expect([all.kvs.length, all.count, all.more, all.header?.revision]).toEqual([n, n, false, 2]);
-    expect(all.kvs.every((kv, i) => latin1(kv.value) === `v${i}`)).toBe(true);
+    expect(all.kvs.every((kv, i) => bytesToLatin1(kv.value) === `v${i}`)).toBe(true);
     const page = await services.channel.unary(KV.range, { key: openEnd, rangeEnd: openEnd, limit: 10_000 });
     expect([page.kvs.length, page.count, page.more]).toEqual([10_000, n, true]);
 
@@ -113,7 +113,7 @@ describe('range', () => {
   it('streamed to a slow client stops with "compacted" when its revision goes', async () => {
     const services = new Services();
     const txn = services.member.kv.write();
-    for (let i = 0; i < 2000; i++) txn.put(utf8(`k${i}`), new Uint8Array(1000), 0n);
+    for (let i = 0; i < 2000; i++) txn.put(utf8Bytes(`k${i}`), new Uint8Array(1000), 0n);
     txn.end();
     const stream = services.stream(KV.rangeStream);
     stream.stream.pause();
@@ -210,7 +210,7 @@ describe('locks and elections', () => {
     abort.abort();
     await given;
     await until(() => member.kv.watchers.watcherCount === 0);
-    await until(() => member.kv.range({ key: fromLatin1('k/'), end: fromLatin1('k0'), rev: 0, limit: 0, countOnly: true }).count === 1);
+    await until(() => member.kv.range({ key: latin1ToBytes('k/'), end: latin1ToBytes('k0'), rev: 0, limit: 0, countOnly: true }).count === 1);
     await channel.unary(Lock.unlock, { key: held.key });
     expect(member.listeners).toBe(0);
   });
@@ -244,7 +244,7 @@ describe('locks and elections', () => {
 it('a stopped member refuses a read, since its store may be closed', async () => {
   const { channel, member } = new Services();
   member.stop();
-  expect(await refusal(channel.unary(KV.range, { key: utf8('k'), serializable: true }))).toEqual(errors.stopped);
+  expect(await refusal(channel.unary(KV.range, { key: utf8Bytes('k'), serializable: true }))).toEqual(errors.stopped);
 });
 
 describe('peer URLs', () => {
@@ -268,6 +268,6 @@ describe('peer URLs', () => {
     [['http://a:1?x'], ['http://a:1?x']],
     [['http://a:1', ''], undefined],
   ])('%j', (given, wanted) => {
-    expect(checkedPeerUrls(given)).toEqual(wanted);
+    expect(normalizePeerUrls(given)).toEqual(wanted);
   });
 });

@@ -2,11 +2,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Election, KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, type Status } from '../../../../src/api/status.ts';
-import { latin1, utf8, utf8Text } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
 import { noAuth, refusal, Services } from './lone-member.ts';
 
-const name = utf8('e');
+const name = utf8Bytes('e');
 
 let services: Services;
 beforeEach(async () => {
@@ -14,11 +14,11 @@ beforeEach(async () => {
   for (const ID of [0x1an, 0x1bn]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 100 });
 });
 
-const campaign = (lease: bigint, value: string) => services.channel.unary(Election.campaign, { name, lease, value: utf8(value) });
-const leader = async (): Promise<string> => utf8Text((await services.channel.unary(Election.leader, { name })).kv?.value ?? utf8(''));
+const campaign = (lease: bigint, value: string) => services.channel.unary(Election.campaign, { name, lease, value: utf8Bytes(value) });
+const leader = async (): Promise<string> => utf8Text((await services.channel.unary(Election.leader, { name })).kv?.value ?? utf8Bytes(''));
 const candidates = async (): Promise<string[]> =>
-  (await services.channel.unary(KV.range, { key: utf8('e/'), rangeEnd: utf8('e0') })).kvs.map(
-    (kv) => `${latin1(kv.key)}=${latin1(kv.value)}`,
+  (await services.channel.unary(KV.range, { key: utf8Bytes('e/'), rangeEnd: utf8Bytes('e0') })).kvs.map(
+    (kv) => `${bytesToLatin1(kv.key)}=${bytesToLatin1(kv.value)}`,
   );
 
 describe('a campaign', () => {
@@ -26,9 +26,9 @@ describe('a campaign', () => {
     const won = await campaign(0x1an, 'a');
     expect(won.header?.revision).toBe(2);
     expect(won.leader).toMatchObject({ rev: 2, lease: 0x1an });
-    expect([latin1(won.leader!.name), latin1(won.leader!.key)]).toEqual(['e', 'e/1a']);
+    expect([bytesToLatin1(won.leader!.name), bytesToLatin1(won.leader!.key)]).toEqual(['e', 'e/1a']);
     expect(await candidates()).toEqual(['e/1a=a']);
-    expect(services.member.backend.leaseKeys(0x1an).map(latin1)).toEqual(['e/1a']);
+    expect(services.member.backend.leaseKeys(0x1an).map(bytesToLatin1)).toEqual(['e/1a']);
   });
 
   it('of another waits for the leader to resign, and keeps its place in the line', async () => {
@@ -69,7 +69,7 @@ describe('a campaign', () => {
   it('without a lease is given one of a minute', async () => {
     const { leader: won } = await campaign(0n, 'a');
     expect(won?.lease).not.toBe(0n);
-    expect(latin1(won!.key)).toBe(`e/${won?.lease.toString(16)}`);
+    expect(bytesToLatin1(won!.key)).toBe(`e/${won?.lease.toString(16)}`);
     expect(services.member.lessor.lookup(won!.lease)?.ttl).toBe(60);
   });
 });
@@ -106,7 +106,7 @@ describe('who goes away', () => {
 describe('a leader', () => {
   it('proclaims values under its key and lease', async () => {
     const { leader: me } = await campaign(0x1an, 'a');
-    expect((await services.channel.unary(Election.proclaim, { leader: me, value: utf8('b') })).header?.revision).toBe(3);
+    expect((await services.channel.unary(Election.proclaim, { leader: me, value: utf8Bytes('b') })).header?.revision).toBe(3);
     expect(await candidates()).toEqual(['e/1a=b']);
     expect(services.member.backend.leaseKeys(0x1an)).toHaveLength(1);
   });
@@ -134,7 +134,7 @@ describe('a leader', () => {
     await until(() => services.member.kv.watchers.watcherCount === 1);
     await campaign(0x1bn, 'first still');
     const answer = await services.channel.unary(Election.leader, { name });
-    expect([latin1(answer.kv!.value), answer.header?.revision]).toEqual(['first still', 4]);
+    expect([bytesToLatin1(answer.kv!.value), answer.header?.revision]).toEqual(['first still', 4]);
     await services.channel.unary(Lease.leaseRevoke, { ID: 0x1bn });
     expect((await second).leader?.rev).toBe(3);
   });
@@ -147,17 +147,17 @@ describe('an observer', () => {
     return opened;
   };
   const told = (opened: ReturnType<typeof observe>): string[] =>
-    opened.got.map((m) => `${latin1(m.kv!.value)} at ${m.header?.revision}, ${m.kv?.modRevision}`);
+    opened.got.map((m) => `${bytesToLatin1(m.kv!.value)} at ${m.header?.revision}, ${m.kv?.modRevision}`);
 
   it('is told of each leader and of what it proclaims, in order', async () => {
     const { leader: first } = await campaign(0x1an, 'a');
     await services.put('other');
     const opened = observe();
     await until(() => opened.got.length === 1);
-    await services.channel.unary(Election.proclaim, { leader: first, value: utf8('a2') });
+    await services.channel.unary(Election.proclaim, { leader: first, value: utf8Bytes('a2') });
     await until(() => opened.got.length === 2);
     const second = campaign(0x1bn, 'b');
-    await services.channel.unary(Election.proclaim, { leader: first, value: utf8('a3') });
+    await services.channel.unary(Election.proclaim, { leader: first, value: utf8Bytes('a3') });
     await until(() => opened.got.length === 3);
     await services.channel.unary(Election.resign, { leader: first });
     await second;
@@ -189,10 +189,10 @@ describe('an observer', () => {
     opened.stream.pause();
     // The first fills what the connection takes; the rest is more than waits for a reader at a time.
     for (let i = 0; i < 100; i++)
-      await services.channel.unary(Election.proclaim, { leader: me, value: utf8(`${i} `.padEnd(i === 0 ? 70_000 : 0)) });
+      await services.channel.unary(Election.proclaim, { leader: me, value: utf8Bytes(`${i} `.padEnd(i === 0 ? 70_000 : 0)) });
     opened.stream.resume();
     await until(() => opened.got.length === 101);
-    expect(opened.got.slice(1).map((m) => parseInt(latin1(m.kv!.value)))).toEqual(Array.from({ length: 100 }, (_, i) => i));
+    expect(opened.got.slice(1).map((m) => parseInt(bytesToLatin1(m.kv!.value)))).toEqual(Array.from({ length: 100 }, (_, i) => i));
     opened.stream.cancel();
   });
 

@@ -2,10 +2,10 @@
 import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
 import { Code, type Status } from '../../../../src/api/status.ts';
-import { latin1 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { HealthState, registerHealth } from '../../../../src/server/services/health.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { GrpcHealthState, registerHealthService } from '../../../../src/server/services/health.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 
 const schema = protobuf.parse(`syntax = "proto3"; package grpc.health.v1;
   message HealthCheckRequest { string service = 1; }
@@ -17,10 +17,10 @@ const later = Buffer.of(0x2a, 5, 0x0a, 1, 0x78, 0x08, 3);
 
 /** A server, and its answers as a client reads them. */
 function server() {
-  const table = new HandlerTable();
+  const table = new GrpcHandlerTable();
   let lines = 0;
-  const state = new HealthState({ ...silentLog, info: () => lines++ });
-  registerHealth(table, state);
+  const state = new GrpcHealthState({ ...silentLog, info: () => lines++ });
+  registerHealthService(table, state);
   const call = (name: 'Check' | 'List' | 'Watch', service?: string) => {
     const path = `/grpc.health.v1.Health/${name}`;
     const entry = table.unary.get(path) ?? table.streams.get(path)!;
@@ -36,7 +36,7 @@ function server() {
     const type = schema.lookupType('grpc.health.v1.HealthCheckRequest');
     const bytes = Buffer.concat([type.encode(type.create({ service })).finish(), later]);
     const request = entry.method.request.decode(bytes);
-    if (name !== 'List') expect(latin1(entry.method.request.encode(request as never))).toBe(latin1(bytes.subarray(0, -later.length)));
+    if (name !== 'List') expect(bytesToLatin1(entry.method.request.encode(request as never))).toBe(bytesToLatin1(bytes.subarray(0, -later.length)));
     const made = {
       request,
       reply,

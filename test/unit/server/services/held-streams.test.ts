@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
 import { Services } from './lone-member.ts';
 
@@ -29,7 +29,7 @@ async function letGo(done: () => boolean): Promise<number> {
 it.each([true, false])('a watch stream, with a point that waits: %s', async (waits) => {
   holds = waits;
   const w = services.stream(Watch.watch);
-  for (const key of ['a', 'b']) w.stream.send({ createRequest: { key: utf8(key) } });
+  for (const key of ['a', 'b']) w.stream.send({ createRequest: { key: utf8Bytes(key) } });
   if (waits) {
     await until(() => held.length === 1);
     expect(w.got).toEqual([]);
@@ -44,7 +44,7 @@ it.each([true, false])('a watch stream, with a point that waits: %s', async (wai
       .sort(),
   ).toEqual([2, 3, 4]);
   // It reads requests again.
-  w.stream.send({ createRequest: { key: utf8('c') } });
+  w.stream.send({ createRequest: { key: utf8Bytes('c') } });
   await letGo(() => w.got.length === 6);
   await services.put('a');
   w.stream.cancel();
@@ -58,23 +58,23 @@ it.each([true, false])('a watch stream, with a point that waits: %s', async (wai
 it.each([true, false])('a range as a stream, with a point that waits: %s', async (waits) => {
   holds = waits;
   const txn = services.member.kv.write();
-  for (let i = 0; i < 35; i++) txn.put(utf8(`k${String(i).padStart(2, '0')}`), utf8('v'), 0n);
+  for (let i = 0; i < 35; i++) txn.put(utf8Bytes(`k${String(i).padStart(2, '0')}`), utf8Bytes('v'), 0n);
   txn.end();
   const stream = services.stream(KV.rangeStream);
-  stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l') });
+  stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') });
   if (waits) {
     await until(() => held.length === 1);
     expect(stream.got).toEqual([]);
   }
   expect(await letGo(() => stream.end !== undefined)).toBeLessThanOrEqual(1);
   expect(stream.got.map((m) => m.rangeResponse?.kvs.length)).toEqual([10, 20, 5]);
-  expect(latin1(stream.got[2]!.rangeResponse!.kvs[4]!.key)).toBe('k34');
+  expect(bytesToLatin1(stream.got[2]!.rangeResponse!.kvs[4]!.key)).toBe('k34');
   expect(stream.end?.code).toBe(0);
 });
 
 it('what was held when its client went is not sent', async () => {
   const stream = services.stream(KV.rangeStream);
-  stream.stream.send({ key: utf8('k') });
+  stream.stream.send({ key: utf8Bytes('k') });
   await until(() => held.length === 1);
   stream.stream.cancel();
   held[0]?.();

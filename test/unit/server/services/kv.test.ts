@@ -4,12 +4,12 @@ import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import type { ApplyResult } from '../../../../src/api/proposal.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
 import { refusal, Services } from './lone-member.ts';
 
-const key = utf8('k');
-const put = { requestPut: { key, value: utf8('v') } };
+const key = utf8Bytes('k');
+const put = { requestPut: { key, value: utf8Bytes('v') } };
 const range = (serializable = false) => ({ requestRange: { key, serializable } });
 
 it('a txn that only reads leaves the log alone, and needs a leader unless all its ranges are serializable', async () => {
@@ -18,7 +18,7 @@ it('a txn that only reads leaves the log alone, and needs a leader unless all it
   await services.put('k', 'v');
   const index = member.appliedIndex;
   const answer = await channel.unary(KV.txn, { success: [range()], failure: [range(true)] });
-  expect([answer.succeeded, answer.header?.revision, latin1(answer.responses[0]!.responseRange!.kvs[0]!.value)]).toEqual([true, 2, 'v']);
+  expect([answer.succeeded, answer.header?.revision, bytesToLatin1(answer.responses[0]!.responseRange!.kvs[0]!.value)]).toEqual([true, 2, 'v']);
   expect(member.appliedIndex).toBe(index);
   member.loseLeader();
   expect(await refusal(channel.unary(KV.txn, { success: [range(true)], failure: [range()] }))).toEqual(errors.noLeader);

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import type { ServiceContext } from '../../../../src/server/services/context.ts';
-import { LeaseLists } from '../../../../src/server/services/lease-list.ts';
+import { LeaseListResponder } from '../../../../src/server/services/lease-list.ts';
 
 const user = { username: 'ann', revision: 1 };
 
 /** @param hidden  the lease that has a key out of reach */
-function listsOf(leases: number, hidden: number): { lists: LeaseLists; turn: () => boolean; checksOfTurns: number[] } {
+function listsOf(leases: number, hidden: number): { lists: LeaseListResponder; turn: () => boolean; checksOfTurns: number[] } {
   const ids = Array.from({ length: leases }, (_, i) => BigInt(i + 1));
   const deferred: (() => void)[] = [];
   const checksOfTurns = [0];
@@ -26,13 +26,13 @@ function listsOf(leases: number, hidden: number): { lists: LeaseLists; turn: () 
     },
   };
   const lessor = { ids: () => ids, list: (done: (leases: unknown) => void) => done(ids.map((id) => ({ id }))) };
-  const context = { member: { clock, auth, lessor, kv: { currentRev: 1 } }, header: () => Buffer.alloc(2), staleAuth: () => undefined };
+  const context = { member: { clock, auth, lessor, kv: { currentRev: 1 } }, header: () => Buffer.alloc(2), recheckAuth: () => undefined };
   const turn = (): boolean => {
     checksOfTurns.push(0);
     for (const fn of deferred.splice(0)) fn();
     return deferred.length > 0;
   };
-  return { lists: new LeaseLists(context as unknown as ServiceContext), turn, checksOfTurns };
+  return { lists: new LeaseListResponder(context as unknown as ServiceContext), turn, checksOfTurns };
 }
 
 it.each([

@@ -2,11 +2,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Lock } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
 import { refusal, Services } from './lone-member.ts';
 
-const name = utf8('l');
+const name = utf8Bytes('l');
 
 let services: Services;
 beforeEach(async () => {
@@ -16,22 +16,22 @@ beforeEach(async () => {
 
 const lock = (lease: bigint, signal?: AbortSignal) => services.channel.unary(Lock.lock, { name, lease }, { signal });
 const keys = async (): Promise<string[]> =>
-  (await services.channel.unary(KV.range, { key: utf8('l/'), rangeEnd: utf8('l0') })).kvs.map((kv) => `${latin1(kv.key)} ${kv.lease}`);
+  (await services.channel.unary(KV.range, { key: utf8Bytes('l/'), rangeEnd: utf8Bytes('l0') })).kvs.map((kv) => `${bytesToLatin1(kv.key)} ${kv.lease}`);
 const waiting = (count: number) => until(() => services.member.kv.watchers.watcherCount === count);
 
 it('a free lock is held by a key of the lease, also when it is asked for again', async () => {
   const first = await lock(0x1an);
-  expect([latin1(first.key), first.header?.revision]).toEqual(['l/1a', 2]);
+  expect([bytesToLatin1(first.key), first.header?.revision]).toEqual(['l/1a', 2]);
   await services.put('other');
   const again = await lock(0x1an);
-  expect([latin1(again.key), again.header?.revision]).toEqual(['l/1a', 3]);
+  expect([bytesToLatin1(again.key), again.header?.revision]).toEqual(['l/1a', 3]);
   expect(await keys()).toEqual([`l/1a ${0x1a}`]);
   expect(services.member.listeners).toBe(0);
 });
 
 it('without a lease one of a minute is made', async () => {
   const { key } = await lock(0n);
-  const id = BigInt(`0x${latin1(key).slice(2)}`);
+  const id = BigInt(`0x${bytesToLatin1(key).slice(2)}`);
   expect(services.member.lessor.lookup(id)?.ttl).toBe(60);
 });
 
@@ -44,7 +44,7 @@ it('who waits holds it as soon as the key before it is gone, as of that revision
   await waiting(2);
   expect((await services.channel.unary(Lock.unlock, { key })).header?.revision).toBe(4);
   expect((await second).header?.revision).toBe(4);
-  expect(latin1((await twin).key)).toBe('l/1b');
+  expect(bytesToLatin1((await twin).key)).toBe('l/1b');
   expect(await keys()).toEqual([`l/1b ${0x1b}`]);
   await waiting(0);
 });
@@ -175,7 +175,7 @@ it('who gives up leaves the line to those behind', async () => {
   await until(() => services.member.kv.currentRev === 5);
   expect(await keys()).toEqual([`l/1a ${0x1a}`, `l/1c ${0x1c}`]);
   await services.channel.unary(Lock.unlock, { key });
-  expect(latin1((await third).key)).toBe('l/1c');
+  expect(bytesToLatin1((await third).key)).toBe('l/1c');
   expect(services.member.listeners).toBe(0);
 });
 
@@ -183,7 +183,7 @@ it('a key that was taken away and made anew has a new place in the line', async 
   const { key } = await lock(0x1an);
   const second = refusal(lock(0x1bn));
   await waiting(1);
-  await services.channel.unary(Lock.unlock, { key: utf8('l/1b') });
+  await services.channel.unary(Lock.unlock, { key: utf8Bytes('l/1b') });
   const third = lock(0x1cn);
   await waiting(2);
   const again = lock(0x1bn);
@@ -191,7 +191,7 @@ it('a key that was taken away and made anew has a new place in the line', async 
   await services.channel.unary(Lock.unlock, { key });
   expect(await second).toEqual(errors.sessionExpired);
   await services.channel.unary(Lock.unlock, await third);
-  expect(latin1((await again).key)).toBe('l/1b');
+  expect(bytesToLatin1((await again).key)).toBe('l/1b');
 });
 
 it('a wait outlasts the loss of the leader, also when the call was to have one', async () => {
@@ -203,5 +203,5 @@ it('a wait outlasts the loss of the leader, also when the call was to have one',
   member.loseLeader();
   member.leader = leader;
   await services.channel.unary(Lock.unlock, { key });
-  expect(latin1((await second).key)).toBe('l/1b');
+  expect(bytesToLatin1((await second).key)).toBe('l/1b');
 });

@@ -4,7 +4,7 @@
 import { DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
@@ -14,16 +14,16 @@ import type { MemberId } from '../../../../src/raft/types.ts';
 import { AlarmStore } from '../../../../src/server/alarm/alarm-store.ts';
 import { Applier } from '../../../../src/server/apply/applier.ts';
 import { BackendQuota } from '../../../../src/server/apply/quota.ts';
-import type { AuthInfo, Completion, RaftRequest } from '../../../../src/api/proposal.ts';
+import type { AuthInfo, ProposalCallback, RaftRequest } from '../../../../src/api/proposal.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import type { LeaseInfo, MemberDone, MemberFacade } from '../../../../src/server/consensus/facade.ts';
+import type { LeaseInfo, MemberChangeCallback, MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import { Lessor } from '../../../../src/server/lease/lessor.ts';
-import { Cluster } from '../../../../src/server/membership/cluster.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
+import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import { registerServices } from '../../../../src/server/services/services.ts';
-import type { SnapshotReader, SnapshotSource } from '../../../../src/server/services/snapshot-source.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import type { DbSnapshotReader, DbSnapshotSource } from '../../../../src/server/services/snapshot-source.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import type { ClientStream } from '../../../../src/wire/channel.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
@@ -38,11 +38,11 @@ export class LoneMember implements MemberFacade {
   readonly memberId: MemberId = 0x1234n;
   readonly clusterId = 0xabcdn;
   readonly backend = new ModelBackend();
-  readonly kv: Store;
+  readonly kv: WatchableStore;
   readonly lessor: Lessor;
   readonly auth: AuthStore;
   readonly alarms: AlarmStore;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterMembership;
   readonly raftTerm = 2;
   committedIndex = 4;
   leader: MemberId = 0x1234n;
@@ -62,12 +62,12 @@ export class LoneMember implements MemberFacade {
     } as ServerConfig;
     this.clock = options.clock ?? new RealClock();
     const { backend } = this;
-    this.kv = new Store({ backend, clock: this.clock, log: this.log });
+    this.kv = new WatchableStore({ backend, clock: this.clock, log: this.log });
     this.lessor = new Lessor({ clock: this.clock, backend, minTtl: 2 });
     this.lessor.promote(0);
     this.alarms = new AlarmStore(backend);
     this.auth = options.auth ?? noAuth;
-    this.cluster = new Cluster(backend, this.clusterId);
+    this.cluster = new ClusterMembership(backend, this.clusterId);
     this.cluster.add({
       id: this.memberId,
       peerUrls: ['http://127.0.0.1:1'],
@@ -99,7 +99,7 @@ export class LoneMember implements MemberFacade {
     return this.#nextId++;
   }
 
-  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: Completion): void {
+  propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback): void {
     const body = InternalRaftRequest.encode({
       ...request,
       header: { ID: this.nextId(), username: auth?.username, authRevision: auth?.revision },
@@ -107,7 +107,7 @@ export class LoneMember implements MemberFacade {
     this.#apply(body, completion);
   }
 
-  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: Completion): void {
+  proposeEncoded(field: number, request: Uint8Array, auth: AuthInfo | undefined, completion: ProposalCallback): void {
     const name = field === 4 ? 'put' : field === 5 ? 'deleteRange' : 'txn';
     const inner = InternalRaftRequest.encode({ header: { ID: this.nextId(), username: auth?.username, authRevision: auth?.revision } });
     const decoded = InternalRaftRequest.decode(inner);
@@ -116,7 +116,7 @@ export class LoneMember implements MemberFacade {
     this.#apply(InternalRaftRequest.encode(decoded), completion);
   }
 
-  #apply(body: Uint8Array, completion: Completion): void {
+  #apply(body: Uint8Array, completion: ProposalCallback): void {
     this.clock.defer(() => {
       if (body.length > this.config.maxRequestBytes) return completion.complete(errors.requestTooLarge, undefined);
       this.committedIndex++;
@@ -132,23 +132,23 @@ export class LoneMember implements MemberFacade {
     this.clock.defer(() => done(this.leader === 0n ? errors.noLeader : undefined));
   }
 
-  addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberDone): void {
+  addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
     const member = { id: this.nextId(), peerUrls, isLearner, name: '', clientUrls: [] };
     this.cluster.add(member);
     done(undefined, { member, members: this.cluster.members() });
   }
 
-  removeMember(id: MemberId, done: MemberDone): void {
+  removeMember(id: MemberId, done: MemberChangeCallback): void {
     done(this.cluster.member(id) === undefined ? errors.memberNotFound : errors.memberNotEnoughStarted, undefined);
   }
 
-  updateMember(id: MemberId, peerUrls: readonly string[], done: MemberDone): void {
+  updateMember(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void {
     if (this.cluster.member(id) === undefined) return done(errors.memberNotFound, undefined);
     this.cluster.updatePeerUrls(id, peerUrls);
     done(undefined, { member: undefined, members: this.cluster.members() });
   }
 
-  promoteMember(id: MemberId, done: MemberDone): void {
+  promoteMember(id: MemberId, done: MemberChangeCallback): void {
     done(this.cluster.member(id) === undefined ? errors.memberNotFound : errors.memberNotLearner, undefined);
   }
 
@@ -214,7 +214,7 @@ export const noAuth: AuthStore = {
 };
 
 /** A file of zeros, and how many readers of it are open. */
-export class ZeroSnapshot implements SnapshotSource {
+export class ZeroSnapshot implements DbSnapshotSource {
   readers = 0;
   readonly #bytes: number;
 
@@ -222,7 +222,7 @@ export class ZeroSnapshot implements SnapshotSource {
     this.#bytes = bytes;
   }
 
-  open(): SnapshotReader {
+  open(): DbSnapshotReader {
     let left = this.#bytes;
     this.readers++;
     return {
@@ -242,7 +242,7 @@ export class ZeroSnapshot implements SnapshotSource {
 /** A member with its services, called inside the process. */
 export class Services {
   readonly member: LoneMember;
-  readonly table = new HandlerTable();
+  readonly table = new GrpcHandlerTable();
   readonly snapshots = new ZeroSnapshot(401_408);
   readonly channel: InProcessChannel;
   readonly errors: unknown[] = [];
@@ -255,7 +255,7 @@ export class Services {
   }
 
   async put(key: string, value = ''): Promise<number> {
-    return (await this.channel.unary(KV.put, { key: utf8(key), value: utf8(value) })).header?.revision ?? 0;
+    return (await this.channel.unary(KV.put, { key: utf8Bytes(key), value: utf8Bytes(value) })).header?.revision ?? 0;
   }
 
   /** Opens a stream whose messages are kept. */

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest';
 import { ServerReflection, ServerReflectionRequest } from '../../../../src/api/gen/grpc-reflection.ts';
 import type { Status } from '../../../../src/api/status.ts';
-import { registerReflection } from '../../../../src/server/services/reflection.ts';
-import { HandlerTable } from '../../../../src/wire/call.ts';
+import { registerReflectionService } from '../../../../src/server/services/reflection.ts';
+import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 
 it('stops reading requests while answers wait, and ends when all were asked', () => {
-  const table = new HandlerTable();
-  registerReflection(table);
+  const table = new GrpcHandlerTable();
+  registerReflectionService(table);
   const said: unknown[] = [];
   const call = {
     room: true,

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import type { RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, methods } from '../../../../src/api/gen/methods.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import { must } from '../../../../src/base/invariant.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { mustExist } from '../../../../src/base/invariant.ts';
 import { Services } from './lone-member.ts';
 
 it('every method of the protos is served, as the kind of call that it is', () => {
@@ -22,8 +22,8 @@ it('answers that may be large wait where much output does, those that cannot do 
 });
 
 it('a transaction whose answer contains no keys does not wait either', () => {
-  const { short } = must(new Services().table.unary.get(KV.txn.path), 'there are transactions');
-  const isShort = (...success: Init<RequestOp>[]): unknown =>
+  const { short } = mustExist(new Services().table.unary.get(KV.txn.path), 'there are transactions');
+  const isShort = (...success: MessageInit<RequestOp>[]): unknown =>
     typeof short === 'function' && short(KV.txn.request.decode(KV.txn.request.encode({ success })) as never);
   const key = Buffer.from('k');
   const [put, remove] = [{ requestPut: { key } }, { requestDeleteRange: { key } }];

@@ -1,24 +1,24 @@
 // What calls note for the log of slow ones: rows, and when the member had caught up and was done with the work.
 import { beforeEach, expect, it } from 'vitest';
 import { KV } from '../../../../src/api/gen/methods.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import type { HandledCall } from '../../../../src/wire/observer.ts';
+import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
 import { Services } from './lone-member.ts';
 
 let channel: InProcessChannel;
-let handled: HandledCall[];
+let handled: CompletedCallInfo[];
 beforeEach(() => {
   const { member, table } = new Services();
   const txn = member.kv.write();
-  for (let i = 0; i < 1100; i++) txn.put(utf8(`k${String(i).padStart(4, '0')}`), utf8('v'), 0n);
+  for (let i = 0; i < 1100; i++) txn.put(utf8Bytes(`k${String(i).padStart(4, '0')}`), utf8Bytes('v'), 0n);
   txn.end();
   handled = [];
-  const observer = { started() {}, received() {}, sent() {}, handled: (call: HandledCall) => void handled.push(call) };
+  const observer = { started() {}, received() {}, sent() {}, handled: (call: CompletedCallInfo) => void handled.push(call) };
   channel = new InProcessChannel({ table, clock: member.clock, observer: { method: () => observer } as never });
 });
 
-const all = { key: utf8('k'), rangeEnd: utf8('l') };
+const all = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') };
 
 it.each([
   ['a range', all, 1100, true],

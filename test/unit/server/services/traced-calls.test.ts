@@ -1,8 +1,8 @@
 // Traced calls: which pieces of work services tell of, and that each of them ends.
 import { expect, it } from 'vitest';
 import { KV, Lease, Watch } from '../../../../src/api/gen/methods.ts';
-import type { CallSpan, Span } from '../../../../src/base/trace.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import type { CallSpan, TraceSpan } from '../../../../src/base/trace.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { until } from '../../../support/wait.mjs';
 import { Services } from './lone-member.ts';
@@ -10,7 +10,7 @@ import { Services } from './lone-member.ts';
 class Recorded implements CallSpan {
   readonly name: string;
   readonly parts: Recorded[] = [];
-  work: Span | undefined;
+  work: TraceSpan | undefined;
   ended = false;
   constructor(name: string) {
     this.name = name;
@@ -40,14 +40,14 @@ function traced() {
   for (const name of ['propose', 'proposeEncoded'] as const) {
     const propose = member[name].bind(member) as (...args: unknown[]) => void;
     member[name] = (...args: unknown[]) => {
-      for (const a of args) if (typeof a === 'object' && a !== null && 'complete' in a) proposed.push(String((a as { span?: Span }).span));
+      for (const a of args) if (typeof a === 'object' && a !== null && 'complete' in a) proposed.push(String((a as { span?: TraceSpan }).span));
       propose(...args);
     };
   }
   return { member, channel: new InProcessChannel({ table, clock: member.clock, tracer }), calls, proposed };
 }
 
-const key = utf8('k');
+const key = utf8Bytes('k');
 
 it('what goes through the log is told of under the work of its call', async () => {
   const { channel, proposed } = traced();

@@ -1,14 +1,14 @@
 // How events are encoded: what is remembered for the next watcher, and how long a step of very many events takes.
 import { describe, expect, it } from 'vitest';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
-import { EventEncoder, longMessages } from '../../../../src/server/services/watch-encoder.ts';
+import { WatchEventEncoder, encodeLargeDelivery } from '../../../../src/server/services/watch-encoder.ts';
 
 const event = (kvBytes: number): WatchEvent => ({ type: 'put', kv: new Uint8Array(kvBytes), modRev: 1, prevKv: undefined });
 const events = (count: number, kvBytes: number): WatchEvent[] => Array.from({ length: count }, () => event(kvBytes));
 
 describe('an encoder remembers', () => {
   it('the last sixty-four events', () => {
-    const encoder = new EventEncoder();
+    const encoder = new WatchEventEncoder();
     const all = events(65, 10);
     const first = all.slice(0, 64).map((e) => encoder.encode(e));
     expect(all.slice(0, 64).every((e, i) => encoder.encode(e) === first[i])).toBe(true);
@@ -19,7 +19,7 @@ describe('an encoder remembers', () => {
   });
 
   it('a large event, and events that come together, for all watchers that get them', () => {
-    const encoder = new EventEncoder();
+    const encoder = new WatchEventEncoder();
     const large = event(20_000);
     expect(encoder.encode(large)).toBe(encoder.encode(large));
     const many = events(100, 1000);
@@ -40,7 +40,7 @@ it.each<[string, WatchEvent[], steps: number, parts: number]>([
   ['huge ones, of which four are a step', events(16, 65_528), 4 + 1, 16],
 ])('very many events take short steps: %s', (_, list, steps, parts) => {
   let [taken, made] = [0, 0];
-  const work = longMessages(new Uint8Array(3), 3, list, 0, (messages) => (made = messages[0]?.length ?? 0));
+  const work = encodeLargeDelivery(new Uint8Array(3), 3, list, 0, (messages) => (made = messages[0]?.length ?? 0));
   while (work.next().done !== true) taken++;
   // Header and id stand in front.
   expect([taken, made]).toEqual([steps, 2 + parts]);

@@ -2,25 +2,25 @@
 import { describe, expect, it } from 'vitest';
 import type { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
-import { gatherMetadata } from '../../../../src/api/metadata.ts';
-import { Reader } from '../../../../src/api/proto-io.ts';
+import { watchBatchDelayMetadataKey } from '../../../../src/api/metadata.ts';
+import { ProtoReader } from '../../../../src/api/proto-io.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Timer } from '../../../../src/base/clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { gatheringStreamsMax } from '../../../../src/server/services/gathered-events.ts';
-import { controlMessage, EventEncoder, longMessages } from '../../../../src/server/services/watch-encoder.ts';
+import { batchingWatchStreamsMax } from '../../../../src/server/services/gathered-events.ts';
+import { encodeWatchControlMessage, WatchEventEncoder, encodeLargeDelivery } from '../../../../src/server/services/watch-encoder.ts';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
 import { until } from '../../../support/wait.mjs';
 import { Services } from './lone-member.ts';
 
-const create = (key: string, more: object = {}) => ({ createRequest: { key: utf8(key), ...more } });
-const keysOf = (r: WatchResponse): string[] => r.events.map((e) => latin1(e.kv?.key ?? new Uint8Array(0)));
+const create = (key: string, more: object = {}) => ({ createRequest: { key: utf8Bytes(key), ...more } });
+const keysOf = (r: WatchResponse): string[] => r.events.map((e) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)));
 
 /** The varint field 2 of a response, exact. */
 function wireIdOf(parts: readonly Uint8Array[]): bigint {
   const body = Buffer.concat(parts);
-  const r = new Reader(body);
+  const r = new ProtoReader(body);
   let id = 0n;
   while (r.pos < body.length) {
     const tag = r.varint32();
@@ -33,7 +33,7 @@ function wireIdOf(parts: readonly Uint8Array[]): bigint {
 describe('watch ids', () => {
   it('are any 64 bits, on the way in and out', () => {
     for (const id of [1n, 127n, 128n, 2n ** 53n + 1n, 2n ** 63n - 1n, -7n, -(2n ** 63n)])
-      expect(wireIdOf(controlMessage(new Uint8Array(0), id, { created: true }))).toBe(id);
+      expect(wireIdOf(encodeWatchControlMessage(new Uint8Array(0), id, { created: true }))).toBe(id);
   });
 
   it('beyond 2^53 are told apart, and cancelled by their own', async () => {
@@ -90,7 +90,7 @@ describe('fragments', () => {
 
   it('cut between events, and all but the last are marked', () => {
     const events = [0, 1, 2, 3, 4].map((n) => event(n, 1000));
-    const cut = decoded(new EventEncoder().messages(new Uint8Array(0), 3, events, 2500));
+    const cut = decoded(new WatchEventEncoder().messages(new Uint8Array(0), 3, events, 2500));
     expect(cut.map((m) => [m.events.length, m.fragment, m.watchId])).toEqual([
       [2, true, 3],
       [2, true, 3],
@@ -101,7 +101,7 @@ describe('fragments', () => {
 
   it('are not made of events that several watchers share, which are joined once', () => {
     const events = [0, 1, 2].map((n) => event(n, 1000));
-    const encoder = new EventEncoder();
+    const encoder = new WatchEventEncoder();
     const sent = [3, 4].map((id) => encoder.messages(new Uint8Array(0), id, events, 0));
     expect(sent.flatMap(decoded).map((m) => [m.watchId, keysOf(m).join()])).toEqual([
       [3, 'a,b,c'],
@@ -114,7 +114,7 @@ describe('fragments', () => {
 
   it('hold at least one event, however large, and are not made when nobody asked or nothing is too large', () => {
     const big = [event(0, 5000), event(1, 5000)];
-    const encoder = new EventEncoder();
+    const encoder = new WatchEventEncoder();
     expect(decoded(encoder.messages(new Uint8Array(0), 1, big, 100)).map((m) => [m.events.length, m.fragment])).toEqual([
       [1, true],
       [1, false],
@@ -131,21 +131,21 @@ describe('fragments', () => {
     const events = Array.from({ length: 3000 }, (_, i) => event(i % 26, 1 + ((i * 7919) % 3000)));
     const header = Buffer.from([10, 1, 0]);
     const bytesOf = (messages: readonly (readonly Uint8Array[])[]): Buffer[] => messages.map((parts) => Buffer.concat(parts));
-    const whole = bytesOf(new EventEncoder().messages(header, 3, events, 0))[0]?.length ?? 0;
+    const whole = bytesOf(new WatchEventEncoder().messages(header, 3, events, 0))[0]?.length ?? 0;
     for (const fragmentBytes of [0, 100, 50_000, whole - 1, whole, whole + 1]) {
       let messages: Buffer[] = [];
-      const steps = longMessages(header, 3, events, fragmentBytes, (all) => (messages = bytesOf(all)));
+      const steps = encodeLargeDelivery(header, 3, events, fragmentBytes, (all) => (messages = bytesOf(all)));
       let count = 0;
       while (steps.next().done !== true) count++;
       expect(count).toBeGreaterThan(10);
-      const wanted = bytesOf(new EventEncoder().messages(header, 3, events, fragmentBytes));
+      const wanted = bytesOf(new WatchEventEncoder().messages(header, 3, events, fragmentBytes));
       expect(messages.length).toBe(wanted.length);
       expect(messages.every((m, i) => m.equals(wanted[i] as Buffer))).toBe(true);
     }
   });
 
   it('encode an event once for all its watchers', () => {
-    const encoder = new EventEncoder();
+    const encoder = new WatchEventEncoder();
     const one = event(0, 10);
     expect(encoder.encode({ ...one })).toBe(encoder.encode({ ...one }));
     expect(encoder.encode({ ...one, prevKv: one.kv })).not.toBe(encoder.encode(one));
@@ -191,21 +191,21 @@ describe('a watch stream', () => {
     const services = new Services();
     const { kv } = services.member;
     const w = services.stream(Watch.watch);
-    w.stream.send(create('k', { rangeEnd: utf8('l') }));
+    w.stream.send(create('k', { rangeEnd: utf8Bytes('l') }));
     await until(() => w.got.length === 1);
     const count = 30_000;
     const txn = kv.write();
-    for (let i = 0; i < count; i++) txn.put(utf8(`k${i}`), utf8('v'), 0n);
+    for (let i = 0; i < count; i++) txn.put(utf8Bytes(`k${i}`), utf8Bytes('v'), 0n);
     txn.end();
     const later = kv.write();
-    later.put(utf8('k'), utf8('last'), 0n);
+    later.put(utf8Bytes('k'), utf8Bytes('last'), 0n);
     later.end();
     w.stream.send(create('m'));
     await until(() => w.got.length === 4);
     const all = w.got.find((m) => m.events.length > 1);
     const rest = w.got.slice(1).filter((m) => m !== all);
     expect(all?.events.length).toBe(count);
-    expect(all?.events.every((e, i) => latin1(e.kv?.key ?? new Uint8Array(0)) === `k${i}`)).toBe(true);
+    expect(all?.events.every((e, i) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)) === `k${i}`)).toBe(true);
     // What came meanwhile, in either order.
     expect(rest.map((m) => (m.created ? 'created' : keysOf(m).join())).sort()).toEqual(['created', 'k']);
     w.stream.send({ cancelRequest: { watchId: 1 } });
@@ -249,7 +249,7 @@ describe('a watch stream', () => {
 });
 
 describe('a client that lets the member gather events', () => {
-  const gather = (ms: number): Record<string, string> => ({ [gatherMetadata]: String(ms) });
+  const gather = (ms: number): Record<string, string> => ({ [watchBatchDelayMetadataKey]: String(ms) });
   const shown = (m: WatchResponse): unknown => (m.created ? 'created' : m.canceled ? 'canceled' : [keysOf(m).join(), m.header?.revision]);
   /** Timers wait until the test fires them. */
   class HeldClock extends RealClock {
@@ -265,7 +265,7 @@ describe('a client that lets the member gather events', () => {
     const clock = new HeldClock();
     const services = new Services({ clock });
     const w = services.stream(Watch.watch, gather(100));
-    w.stream.send(create('a', { rangeEnd: utf8('z') }));
+    w.stream.send(create('a', { rangeEnd: utf8Bytes('z') }));
     await until(() => w.got.length === 1);
     for (const key of ['a', 'b', 'a']) await services.put(key);
     expect([w.got.length, clock.waiting.length]).toEqual([1, 1]);
@@ -320,7 +320,7 @@ describe('a client that lets the member gather events', () => {
 
   it('gets each event at once if there are many such streams', async () => {
     const services = new Services({ clock: new HeldClock() });
-    const streams = Array.from({ length: gatheringStreamsMax + 1 }, () => services.stream(Watch.watch, gather(100)));
+    const streams = Array.from({ length: batchingWatchStreamsMax + 1 }, () => services.stream(Watch.watch, gather(100)));
     const got = (): number[] => streams.map((w) => w.got.length);
     for (const w of streams) w.stream.send(create('k'));
     await until(() => got().every((n) => n === 1));
@@ -328,7 +328,7 @@ describe('a client that lets the member gather events', () => {
     await until(() => got().at(-1) === 2);
     expect(new Set(got().slice(0, -1))).toEqual(new Set([1]));
     streams[0]?.stream.cancel();
-    await until(() => services.member.kv.watchers.watcherCount === gatheringStreamsMax);
+    await until(() => services.member.kv.watchers.watcherCount === batchingWatchStreamsMax);
     const next = services.stream(Watch.watch, gather(100));
     next.stream.send(create('k'));
     await until(() => next.got.length === 1);
@@ -339,7 +339,7 @@ describe('a client that lets the member gather events', () => {
 
   it.each(['0', '-5', 'soon', ''])('gets each event at once if it asks for "%s" ms', async (ms) => {
     const services = new Services({ clock: new HeldClock() });
-    const w = services.stream(Watch.watch, { [gatherMetadata]: ms });
+    const w = services.stream(Watch.watch, { [watchBatchDelayMetadataKey]: ms });
     w.stream.send(create('k'));
     await until(() => w.got.length === 1);
     for (let i = 0; i < 2; i++) await services.put('k');

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { openRecovered } from '../../../../src/server/snap/recover.ts';
+import { openWalAtNewestSnapshot } from '../../../../src/server/snap/recover.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { closed, confState, entries, machine, metadata, putFile, saved, state } from '../wal/harness.ts';
@@ -23,7 +23,7 @@ it.each<[string, (s: Snapshotter) => void, number]>([
   wal.saveSnapshot({ index: 9, term: 1, confState }, () => undefined);
   await closed(m, wal);
   add(snapshotter);
-  const opened = openRecovered(m.options, snapshotter);
+  const opened = openWalAtNewestSnapshot(m.options, snapshotter);
   expect([opened.snapshot?.metadata?.index, opened.entries[0]?.Index]).toEqual([expected, expected + 1]);
   expect(m.warnings).toHaveLength(snapshotter.names().length - 2);
   // That one stays whatever is purged; older ones may go.
@@ -36,10 +36,10 @@ it('a log without a snapshot is opened from its beginning, and an error of anoth
   const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
   const wal = WAL.create(m.options, metadata);
   await saved(m, wal, entries(1, 3), state(1, 3));
-  expect(() => openRecovered(m.options, snapshotter)).toThrow('another process holds the segment');
+  expect(() => openWalAtNewestSnapshot(m.options, snapshotter)).toThrow('another process holds the segment');
   await closed(m, wal);
   putFile(m, `${dir}/0000000000000001-0000000000000002.snap`, Buffer.alloc(0));
-  const opened = openRecovered(m.options, snapshotter);
+  const opened = openWalAtNewestSnapshot(m.options, snapshotter);
   expect([opened.snapshot, opened.entries.length]).toEqual([undefined, 3]);
   await closed(m, opened.wal);
 });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import type { Snapshot } from '../../../../src/raft/types.ts';
-import { openRecovered } from '../../../../src/server/snap/recover.ts';
-import { encodeSnapshotFile, decodeSnapshotFile, Snapshotter, SnapshotError } from '../../../../src/server/snap/snapshotter.ts';
+import { openWalAtNewestSnapshot } from '../../../../src/server/snap/recover.ts';
+import { encodeSnapshotFile, decodeSnapshotFile, Snapshotter, SnapshotFileError } from '../../../../src/server/snap/snapshotter.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
@@ -110,9 +110,9 @@ describe('snapshot files', () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const bad = bytes.slice();
       bad[bit >> 3] = (bad[bit >> 3] as number) ^ (1 << (bit & 7));
-      expect(() => decodeSnapshotFile(bad, 'x')).toThrow(SnapshotError);
+      expect(() => decodeSnapshotFile(bad, 'x')).toThrow(SnapshotFileError);
     }
-    for (let n = 0; n < bytes.length; n++) expect(() => decodeSnapshotFile(bytes.slice(0, n), 'x')).toThrow(SnapshotError);
+    for (let n = 0; n < bytes.length; n++) expect(() => decodeSnapshotFile(bytes.slice(0, n), 'x')).toThrow(SnapshotFileError);
   });
 
   test('a file under the name of another snapshot is not used', () => {
@@ -193,17 +193,17 @@ describe('recovery', () => {
     // Written, but the crash came before its record.
     s.saveSync(snapshot(10));
     await closed(m, wal);
-    const r = openRecovered(m.options, s);
+    const r = openWalAtNewestSnapshot(m.options, s);
     expect(r.snapshot?.metadata?.index).toBe(8);
     expect(r.entries.map((e) => e.Index)).toEqual([9, 10]);
     await closed(m, r.wal);
     m.disk.flipBit(`${snapDir}/0000000000000001-0000000000000008.snap`, 9, 1);
-    const older = openRecovered(m.options, s);
+    const older = openWalAtNewestSnapshot(m.options, s);
     expect(older.snapshot?.metadata?.index).toBe(4);
     expect(older.entries.map((e) => e.Index)).toEqual([5, 6, 7, 8, 9, 10]);
     await closed(m, older.wal);
     for (const name of s.names()) m.disk.unlink(`${snapDir}/${name.name}`);
-    const none = openRecovered(m.options, s);
+    const none = openWalAtNewestSnapshot(m.options, s);
     expect(none.snapshot).toBeUndefined();
     expect(none.entries).toHaveLength(10);
   });
@@ -217,7 +217,7 @@ describe('recovery', () => {
     wal.saveSnapshot({ index: 20, term: 2, confState }, () => (done = true));
     await m.clock.run(() => done);
     m.disk.crash();
-    const r = openRecovered(m.options, s);
+    const r = openWalAtNewestSnapshot(m.options, s);
     expect(r.snapshot?.metadata?.index).toBe(4);
     expect(r.lastIndex).toBe(6);
     // The leader sends it again; this time the commit index follows.
@@ -225,7 +225,7 @@ describe('recovery', () => {
     await saved(m, r.wal, [], state(2, 20));
     await saved(m, r.wal, entries(21, 22, 2), state(2, 21));
     await closed(m, r.wal);
-    const after = openRecovered(m.options, s);
+    const after = openWalAtNewestSnapshot(m.options, s);
     expect(after.snapshot?.metadata).toMatchObject({ index: 20, term: 2 });
     expect(after.entries.map((e) => e.Index)).toEqual([21, 22]);
   });
@@ -238,11 +238,11 @@ describe('recovery', () => {
     wal.purge(1);
     await m.clock.run();
     await closed(m, wal);
-    const fine = openRecovered(m.options, s);
+    const fine = openWalAtNewestSnapshot(m.options, s);
     expect(fine.entries[0]?.Index).toBe(31);
     await closed(m, fine.wal);
     m.disk.flipBit(`${snapDir}/0000000000000001-000000000000001e.snap`, 9, 1);
-    expect(() => openRecovered(m.options, s)).toThrow(WalError);
+    expect(() => openWalAtNewestSnapshot(m.options, s)).toThrow(WalError);
     expect(m.disk.list(snapDir)).toEqual(['0000000000000001-000000000000001e.snap.broken']);
   });
 
@@ -272,7 +272,7 @@ describe('recovery', () => {
         }
         const crashed = m.disk.epoch !== epoch;
         if (!crashed) m.disk.crash();
-        const r = openRecovered(m.options, snapshotterOf(m));
+        const r = openWalAtNewestSnapshot(m.options, snapshotterOf(m));
         expect(r.lastIndex).toBeGreaterThanOrEqual(12);
         expect(r.hardState.commit).toBeGreaterThanOrEqual(12);
         expect(readFile(m, `/data/member/wal/${r.wal.segmentNames[0]}`).length).toBeGreaterThan(0);

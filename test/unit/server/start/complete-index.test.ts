@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { completeIndex } from '../../../../src/server/start/complete-index.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import { ensureReceivedStoreIndex } from '../../../../src/server/start/complete-index.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { kvBytes, open, settle } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -70,9 +70,9 @@ it.each([
   const built: string[] = [];
   const buildIndex = (dir: string): Promise<void> => {
     built.push(dir);
-    return Promise.reject(new CorruptError({ path: dir, offset: 0, what: 'no thread in this test' }));
+    return Promise.reject(new StoreCorruptError({ path: dir, offset: 0, what: 'no thread in this test' }));
   };
-  const completed = completeIndex('/received', { disk, clock, log: silentLog, buildIndex });
+  const completed = ensureReceivedStoreIndex('/received', { disk, clock, log: silentLog, buildIndex });
   if (needsThread) await expect(settle(clock, completed)).rejects.toThrow('no thread');
   else await settle(clock, completed);
   expect(built).toEqual(needsThread ? ['/received'] : []);

@@ -1,13 +1,13 @@
 // The store in use: what a start demands of it, and what happens to those who read it when another takes its place.
 import { describe, expect, it } from 'vitest';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { Snapshot, SnapshotMetadata } from '../../../../src/raft/types.ts';
-import type { DataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import type { DataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
-import { CurrentStore, type StoreReaders } from '../../../../src/server/start/current-store.ts';
+import { CurrentStore, type StoreConsumers } from '../../../../src/server/start/current-store.ts';
 import type { Backend, BucketName } from '../../../../src/store/backend.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { clock, configOf } from '../bootstrap/harness.ts';
@@ -16,7 +16,7 @@ import { fileOf } from '../../store/bbolt/harness.ts';
 import { until } from '../../../support/wait.mjs';
 
 const snapDir = 'data/member/snap';
-const paths: DataPaths = { dataDir: 'data', memberDir: 'data/member', snapDir, backendDir: `${snapDir}/db`, walDir: 'data/member/wal' };
+const paths: DataDirPaths = { dataDir: 'data', memberDir: 'data/member', snapDir, backendDir: `${snapDir}/db`, walDir: 'data/member/wal' };
 
 function newDisk(): MemoryDisk {
   const disk = new MemoryDisk(clock);
@@ -71,14 +71,14 @@ describe('a store with a damaged place in it', () => {
     const backend = openBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir: paths.backendDir });
     const commit = (): Promise<void> => new Promise((resolve) => backend.commit(resolve));
     for (let id = 1; id <= members; id++)
-      backend.put('members', utf8(String(id)), utf8(`{"id":${id},"name":"m","peerURLs":["http://m:1"]}`));
+      backend.put('members', utf8Bytes(String(id)), utf8Bytes(`{"id":${id},"name":"m","peerURLs":["http://m:1"]}`));
     backend.setConsistentIndex(1, 1);
     await commit();
-    backend.put(bucket, utf8('damaged entry'), utf8('value'));
+    backend.put(bucket, utf8Bytes('damaged entry'), utf8Bytes('value'));
     backend.setConsistentIndex(2, 1);
     await commit();
     for (let i = 3; i < 20; i++) {
-      backend.put('lease', utf8(`later ${i}`), utf8('x'.repeat(100)));
+      backend.put('lease', utf8Bytes(`later ${i}`), utf8Bytes('x'.repeat(100)));
       backend.setConsistentIndex(i, 1);
       await commit();
     }
@@ -128,7 +128,7 @@ describe('a received snapshot', () => {
       write(disk, `${snapDir}/0000000000000384.snap.db`, received);
       const store = openOn(disk);
       // Its log is longer than that of the received store.
-      for (let i = 1; i <= 20; i++) store.backend.put('lease', utf8(`lease ${i}`), utf8('x'.repeat(1000)));
+      for (let i = 1; i <= 20; i++) store.backend.put('lease', utf8Bytes(`lease ${i}`), utf8Bytes('x'.repeat(1000)));
       store.backend.setConsistentIndex(20, 1);
       void store.swap(snapshot.metadata as SnapshotMetadata);
       for (let i = 0; i < turns; i++) await new Promise((resolve) => setImmediate(resolve));
@@ -152,7 +152,7 @@ describe('a received snapshot', () => {
     let given: Backend | undefined;
     const at = (what: string) => (): void => void read.push(`${what} of ${store.slot.current === former ? 'the former' : 'the new'}`);
     const watchers = { owesEvents: true };
-    const readers: StoreReaders = {
+    const readers: StoreConsumers = {
       lessor: { restore: (done) => (at('leases')(), waiting.push(done ?? (() => {}))) },
       kv: {
         restore: (backend, done) => (at(`${backend === former ? 'former' : 'new'} keys`)(), waiting.push(done ?? (() => {}))),
@@ -196,7 +196,7 @@ describe('a received snapshot', () => {
       throw new Error('nothing is read');
     };
     const readers = { restore: never };
-    const all: StoreReaders = {
+    const all: StoreConsumers = {
       lessor: readers,
       kv: { restore: never, watchers: { owesEvents: false } },
       alarms: readers,

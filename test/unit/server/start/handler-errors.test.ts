@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { InvariantError, invariant } from '../../../../src/base/invariant.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { handlerErrors } from '../../../../src/server/start/handler-errors.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import { createHandlerErrorCallback } from '../../../../src/server/start/handler-errors.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 
 const broken = (): unknown => {
   try {
@@ -20,10 +20,10 @@ it('the disk, stored bytes and invariants are shared; a mistake with one request
     ...silentLog,
     error: (_message: string, fields?: Readonly<Record<string, unknown>>) => void logged?.push(fields?.['error']),
   };
-  const tell = handlerErrors(log, (error) => fatal?.push(error));
+  const tell = createHandlerErrorCallback(log, (error) => fatal?.push(error));
   const shared = [
     new DiskError({ code: 'EIO', op: 'read', path: 'f' }),
-    new CorruptError({ path: 'f', offset: 0, what: 'checksum' }),
+    new StoreCorruptError({ path: 'f', offset: 0, what: 'checksum' }),
     broken(),
   ];
   expect(shared[2]).toBeInstanceOf(InvariantError);

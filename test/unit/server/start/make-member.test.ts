@@ -1,7 +1,7 @@
 // Which members have had no leader since they founded or restored their cluster: they may have lost their data before.
 import { expect, it } from 'vitest';
 import { type Entry, EntryType } from '../../../../src/raft/types.ts';
-import { metNoLeader } from '../../../../src/server/start/make-member.ts';
+import { hasNeverSeenLeader } from '../../../../src/server/start/make-member.ts';
 
 const entry = (Term: number, Index: number): Entry => ({ Type: EntryType.EntryConfChange, Term, Index, Data: new Uint8Array() });
 const founded = [entry(1, 1), entry(1, 2)];
@@ -17,7 +17,7 @@ it.each([
 ])('a member that %s', (_, { term, vote = 0n, entries = [], snapshotTerm = 0 }: Case, expected) => {
   const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const initial = { hardState: { term, vote, commit: 2 }, entries, snapshotTerm, snapshotIndex: 0, applied: 0, confState };
-  expect(metNoLeader(initial, 1n)).toBe(expected);
+  expect(hasNeverSeenLeader(initial, 1n)).toBe(expected);
 });
 
 interface Case {

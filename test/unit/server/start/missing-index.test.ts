@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import type { Timer } from '../../../../src/base/clock.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { buildMissingIndex, largeLogBytes } from '../../../../src/server/start/missing-index.ts';
-import { checkpointName } from '../../../../src/store/revlog/checkpoint.ts';
+import { buildMissingIndex, threadedIndexLogBytesMin } from '../../../../src/server/start/missing-index.ts';
+import { checkpointFileName } from '../../../../src/store/revlog/checkpoint.ts';
 
 /** A disk with a log of so many bytes, and perhaps the beginning of a checkpoint. */
 function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {
@@ -14,7 +14,7 @@ function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {
   file.write(Buffer.alloc(1), logBytes - 1);
   file.close();
   if (checkpoint !== undefined) {
-    const written = disk.open(`/db/${checkpointName}`, { write: true, create: true });
+    const written = disk.open(`/db/${checkpointFileName}`, { write: true, create: true });
     written.write(Buffer.from(checkpoint), 0);
     written.close();
   }
@@ -22,10 +22,10 @@ function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {
 }
 
 it.each([
-  ['a large log without an index', diskWith(largeLogBytes + 1), true],
-  ['a large log whose index is of another layout', diskWith(largeLogBytes + 1, 'TSINDEX1 and more'), true],
-  ['a large log with its index', diskWith(largeLogBytes + 1, 'TSINDEX4 and more'), false],
-  ['a small log without an index', diskWith(largeLogBytes), false],
+  ['a large log without an index', diskWith(threadedIndexLogBytesMin + 1), true],
+  ['a large log whose index is of another layout', diskWith(threadedIndexLogBytesMin + 1, 'TSINDEX1 and more'), true],
+  ['a large log with its index', diskWith(threadedIndexLogBytesMin + 1, 'TSINDEX4 and more'), false],
+  ['a small log without an index', diskWith(threadedIndexLogBytesMin), false],
   ['no store yet', new MemoryDisk({ defer: () => undefined }), false],
 ])('%s', async (_, disk, isBuilt) => {
   const built: string[] = [];

@@ -2,13 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { UrlComparison } from '../../../../src/server/bootstrap/same-urls.ts';
+import { PeerUrlComparer } from '../../../../src/server/bootstrap/same-urls.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
-import { openData } from '../../../../src/server/start/open-data.ts';
-import type { Undo } from '../../../../src/server/start/undo.ts';
+import { prepareDataDir } from '../../../../src/server/start/open-data.ts';
+import type { CleanupStack } from '../../../../src/server/start/undo.ts';
 import { clock, configOf, startOn } from '../bootstrap/harness.ts';
 
-const urls = new UrlComparison(clock, () => Promise.resolve(undefined));
+const urls = new PeerUrlComparer(clock, () => Promise.resolve(undefined));
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 1, argv: [] };
 const optionsOn = (disk: MemoryDisk, args: readonly string[] = []): ServerOptions =>
   ({ config: configOf(args), disk, clock, log: silentLog, runtime }) as unknown as ServerOptions;
@@ -27,8 +27,8 @@ async function leftWith(keep: RegExp): Promise<MemoryDisk> {
 describe('a bbolt file in the store’s place', () => {
   it('that was never ours is left alone, unless the program was called as etcd', async () => {
     const disk = await leftWith(/^db$/);
-    const undo: Undo = [];
-    await expect(openData(optionsOn(disk), urls, undo)).rejects.toThrow(/is a bbolt file of etcd.* --data-dir data --to NEW/);
+    const undo: CleanupStack = [];
+    await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(/is a bbolt file of etcd.* --data-dir data --to NEW/);
     // The lock was taken before, and can be given back.
     await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow('in use');
     for (const step of undo) await step();
@@ -49,11 +49,11 @@ describe('a bbolt file in the store’s place', () => {
 it('the initial cluster matters to a new member alone', async () => {
   const strange = ['--initial-cluster=other=http://localhost:2380'];
   const disk = new MemoryDisk(clock);
-  await expect(openData(optionsOn(disk, strange), urls, [])).rejects.toThrow(`couldn't find local name`);
+  await expect(prepareDataDir(optionsOn(disk, strange), urls, [])).rejects.toThrow(`couldn't find local name`);
   expect(disk.stat('data')).toBeUndefined();
   const member = await startOn(disk);
   await member.stop();
-  const undo: Undo = [];
-  expect(await openData(optionsOn(disk, strange), urls, undo)).toMatchObject({ initialized: true, paths: { walDir: 'data/member/wal' } });
+  const undo: CleanupStack = [];
+  expect(await prepareDataDir(optionsOn(disk, strange), urls, undo)).toMatchObject({ initialized: true, paths: { walDir: 'data/member/wal' } });
   for (const step of undo) await step();
 });

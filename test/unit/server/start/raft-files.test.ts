@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { Snapshot } from '../../../../src/raft/types.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
-import { snapshotFiles } from '../../../../src/server/start/raft-files.ts';
+import { createSnapshotFiles } from '../../../../src/server/start/raft-files.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { clock } from '../bootstrap/harness.ts';
@@ -18,7 +18,7 @@ function filesOn(disk: MemoryDisk): { readonly save: () => void; readonly told: 
   disk.mkdir('snap', 0o700);
   const told: unknown[] = [];
   const snapshotter = new Snapshotter({ disk, dir: 'snap', log: silentLog });
-  const files = snapshotFiles(snapshotter, new ServerMetrics('basic', clock), clock, (error) => told.push(error));
+  const files = createSnapshotFiles(snapshotter, new ServerMetrics('basic', clock), clock, (error) => told.push(error));
   return { save: () => files.save(snapshot, () => told.push('done')), told };
 }
 

@@ -1,27 +1,27 @@
 // What the flags and the cluster's version make of the replicated state: how short a lease may be, and which of its checkpoints are kept.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Lease as LeaseCodec } from '../../../../src/api/gen/leasepb.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { PasswordWorker } from '../../../../src/host/password-worker.ts';
 import { RealRandom } from '../../../../src/host/real-random.ts';
-import { makeTokens } from '../../../../src/server/auth/make-tokens.ts';
-import { parseTokenOptions } from '../../../../src/server/auth/token-options.ts';
-import { dataPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { memberJson } from '../../../../src/server/membership/member-json.ts';
-import { AwaitedRowError } from '../../../../src/server/mvcc/types.ts';
+import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
+import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
+import { RowRepairPendingError } from '../../../../src/server/mvcc/types.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
 import { CurrentStore } from '../../../../src/server/start/current-store.ts';
-import { openState, type ReplicatedState } from '../../../../src/server/start/replicated-state.ts';
-import type { Undo } from '../../../../src/server/start/undo.ts';
+import { openReplicatedState, type ReplicatedState } from '../../../../src/server/start/replicated-state.ts';
+import type { CleanupStack } from '../../../../src/server/start/undo.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { configOf } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-const undo: Undo = [];
+const undo: CleanupStack = [];
 afterEach(async () => {
   for (const step of undo.splice(0).reverse()) await step();
 });
@@ -35,7 +35,7 @@ interface Opened {
 function open(args: readonly string[] = [], fill: (backend: LogBackend) => void = () => undefined): Opened {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
-  const paths = dataPaths({ dataDir: 'data', walDir: '' });
+  const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);
   const random = new RealRandom();
   const readFile = (): never => {
@@ -47,13 +47,13 @@ function open(args: readonly string[] = [], fill: (backend: LogBackend) => void 
     clock,
     log: silentLog,
     hasher: new PasswordWorker(),
-    tokens: makeTokens(parseTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile }),
+    tokens: createTokenProvider(parseAuthTokenOptions('simple'), { clock, random, simpleTtlMs: 300_000, readFile }),
   } as unknown as ServerOptions;
   const store = new CurrentStore({ server, paths, metrics: new ServerMetrics('basic', clock), onFatal: () => undefined });
   const { backend } = store;
   undo.push(() => backend.abandon());
   fill(backend);
-  return { state: openState({ server, store, backend, memberId: 1n, clusterId: 2n }, undo), backend, clock };
+  return { state: openReplicatedState({ server, store, backend, memberId: 1n, clusterId: 2n }, undo), backend, clock };
 }
 
 describe('leases', () => {
@@ -74,7 +74,7 @@ describe('leases', () => {
     [undefined, gates('LeaseCheckpoint', 'LeaseCheckpointPersist'), 40],
   ])('in a cluster at %s with %j keep their checkpoints: %i', (version, args, kept) => {
     const { state, backend } = open(args, (b) => {
-      if (version !== undefined) b.put('cluster', utf8('clusterVersion'), utf8(version));
+      if (version !== undefined) b.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes(version));
     });
     state.lessor.grant(7n, 100);
     state.lessor.checkpoint(7n, 40);
@@ -98,17 +98,17 @@ describe('leases', () => {
 });
 
 it('a member alone goes on without a damaged row; one with others must not go on without one that is needed', () => {
-  const error = new CorruptError({ path: '/db', offset: 1, what: 'x' });
+  const error = new StoreCorruptError({ path: '/db', offset: 1, what: 'x' });
   const withMembers = (...ids: readonly bigint[]): ReplicatedState =>
     open([], (b) => {
       for (const id of ids)
-        b.put('members', utf8(id.toString(16)), utf8(memberJson({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })));
+        b.put('members', utf8Bytes(id.toString(16)), utf8Bytes(formatMemberJson({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })));
     }).state;
   const [alone, member] = [withMembers(1n).damagedRows, withMembers(1n, 3n).damagedRows];
   expect([alone.met(error), alone.met(error, true)]).toEqual([false, false]);
-  const known = new CorruptError({ path: '/db', offset: 1, what: 'x', revision: { main: 5, sub: 0 } });
+  const known = new StoreCorruptError({ path: '/db', offset: 1, what: 'x', revision: { main: 5, sub: 0 } });
   for (const met of [error, known]) {
     expect(member.met(met)).toBe(true);
-    expect(() => member.met(met, true)).toThrow(AwaitedRowError);
+    expect(() => member.met(met, true)).toThrow(RowRepairPendingError);
   }
 });

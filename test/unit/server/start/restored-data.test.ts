@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Status } from '../../../../src/api/status.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { compareData } from '../../../../src/server/start/restored-data.ts';
+import { verifyDataMatchesPeers } from '../../../../src/server/start/restored-data.ts';
 
 interface There {
   /** This member's revision: at first, and after each linearizable read. */
@@ -38,7 +38,7 @@ async function compare({
   let [nowMs, round, read] = [0, 0, 0];
   const others = [...new Set([2n, ...rounds.flat().map(([id]) => id)])];
   const progress = { match: 4, next: 5, isLearner: false, recentActive: true, pendingSnapshot: 0, endsAt: 0 };
-  await compareData({
+  await verifyDataMatchesPeers({
     member: {
       memberId: 1n,
       get leader() {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SoleByChoice } from '../../../../src/server/start/sole-by-choice.ts';
+import { ForcedSingleMember } from '../../../../src/server/start/sole-by-choice.ts';
 import { clock } from '../bootstrap/harness.ts';
 
 const memberDir = '/d/member';
@@ -13,9 +13,9 @@ const newDisk = (): MemoryDisk => {
   for (const dir of ['/d', memberDir]) disk.mkdir(dir, 0o700);
   return disk;
 };
-const start = (disk: MemoryDisk, more: { isForced?: boolean; term?: number; snapshotTerm?: number } = {}): SoleByChoice => {
+const start = (disk: MemoryDisk, more: { isForced?: boolean; term?: number; snapshotTerm?: number } = {}): ForcedSingleMember => {
   const { isForced = false, term = 5, snapshotTerm = 0 } = more;
-  return new SoleByChoice({ disk, log: silentLog, memberDir, isForced, raft: { hardState: { term, vote: 0n, commit: 9 }, snapshotTerm } });
+  return new ForcedSingleMember({ disk, log: silentLog, memberDir, isForced, raft: { hardState: { term, vote: 0n, commit: 9 }, snapshotTerm } });
 };
 
 it.each([

@@ -2,14 +2,14 @@
 import { describe, expect, it } from 'vitest';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import type { ServerOptions } from '../../../../src/server/server.ts';
-import { logQuota, logServing, logStart } from '../../../../src/server/start/start-log.ts';
+import { logBackendQuota, logMemberServing, logServerStart } from '../../../../src/server/start/start-log.ts';
 import { configOf, keptLog } from '../bootstrap/harness.ts';
 
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 4, argv: [] };
 
 function startFields(args: readonly string[] = [], initialized = false): Readonly<Record<string, unknown>> {
   const { log, lines } = keptLog();
-  logStart({ config: configOf(args), log, runtime } as unknown as ServerOptions, initialized);
+  logServerStart({ config: configOf(args), log, runtime } as unknown as ServerOptions, initialized);
   expect(lines.map((l) => l.message)).toEqual(['starting an etcd server']);
   return lines[0]?.fields ?? {};
 }
@@ -82,14 +82,14 @@ it.each([
   [2 ** 31 + 1, 'enabled backend quota'],
 ])('a quota of %i bytes: %s', (bytes, message) => {
   const { log, lines } = keptLog();
-  logQuota({ ...configOf(), quotaBackendBytes: bytes }, log);
+  logBackendQuota({ ...configOf(), quotaBackendBytes: bytes }, log);
   expect(lines).toMatchObject([{ message, fields: { 'quota-size-bytes': bytes } }]);
 });
 
 it('a cluster’s version is decided once its members are known', () => {
   const fieldsAt = (version: string | undefined): unknown => {
     const { log, lines } = keptLog();
-    logServing(
+    logMemberServing(
       { config: configOf(), log } as ServerOptions,
       { memberId: 1n, clusterId: 9n, cluster: { version } } as unknown as MemberFacade,
     );

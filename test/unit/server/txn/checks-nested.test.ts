@@ -1,12 +1,12 @@
 // Operations of a txn within a txn count against the limit in whichever branch they stand.
 import { expect, it } from 'vitest';
 import { TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { checkTxn } from '../../../../src/server/txn/checks.ts';
+import { checkTxnRequest } from '../../../../src/server/txn/checks.ts';
 
 const get = { requestRange: { key: Buffer.from('a') } };
-const check = (request: Init<TxnRequest>, max: number): unknown => checkTxn(TxnRequest.decode(TxnRequest.encode(request)), max);
+const check = (request: MessageInit<TxnRequest>, max: number): unknown => checkTxnRequest(TxnRequest.decode(TxnRequest.encode(request)), max);
 
 it.each(['success', 'failure'] as const)('the limit of operations counts those nested under %s', (branch) => {
   const inner = (['success', 'failure'] as const).map((b) => ({ requestTxn: { [b]: [get, get] } }));

@@ -1,19 +1,19 @@
 // Shapes that the recordings do not hold: limits of nested txns, the requests that end a real etcd, deep nesting.
 import { describe, expect, it } from 'vitest';
 import { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors } from '../../../../src/api/status.ts';
 import {
-  checkAlarm,
-  checkDeleteRange,
-  checkPut,
-  checkRange,
-  checkTxn,
+  checkAlarmRequest,
+  checkDeleteRangeRequest,
+  checkPutRequest,
+  checkRangeRequest,
+  checkTxnRequest,
   isReadOnlyTxn,
   isSerializableTxn,
 } from '../../../../src/server/txn/checks.ts';
 
-type Ops = NonNullable<Init<TxnRequest>['success']>;
+type Ops = NonNullable<MessageInit<TxnRequest>['success']>;
 type Op = Ops[number];
 const key = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const put = (k: string, more: object = {}): Op => ({ requestPut: { key: key(k), value: key('v'), ...more } });
@@ -22,16 +22,16 @@ const del = (k: string, end = ''): Op => ({ requestDeleteRange: { key: key(k), r
 const get = (k: string, serializable = false): Op => ({ requestRange: { key: key(k), serializable } });
 const nested = (success: Ops, failure: Ops = []): Op => ({ requestTxn: { success, failure } });
 const txn = (success: Ops, failure: Ops = []): TxnRequest => TxnRequest.decode(TxnRequest.encode({ success, failure }));
-const check = (success: Ops, failure: Ops = [], max = 128): unknown => checkTxn(txn(success, failure), max);
+const check = (success: Ops, failure: Ops = [], max = 128): unknown => checkTxnRequest(txn(success, failure), max);
 
 describe('single requests', () => {
-  const range = (r: Init<RangeRequest>): unknown => checkRange(RangeRequest.decode(RangeRequest.encode(r)));
-  const written = (r: Init<PutRequest>): unknown => checkPut(PutRequest.decode(PutRequest.encode(r)));
+  const range = (r: MessageInit<RangeRequest>): unknown => checkRangeRequest(RangeRequest.decode(RangeRequest.encode(r)));
+  const written = (r: MessageInit<PutRequest>): unknown => checkPutRequest(PutRequest.decode(PutRequest.encode(r)));
 
   it('need a key, and orders that there are', () => {
     expect(range({})).toBe(errors.emptyKey);
-    expect(checkDeleteRange(DeleteRangeRequest.create())).toBe(errors.emptyKey);
-    expect(checkDeleteRange({ ...DeleteRangeRequest.create(), key: key('a') })).toBeUndefined();
+    expect(checkDeleteRangeRequest(DeleteRangeRequest.create())).toBe(errors.emptyKey);
+    expect(checkDeleteRangeRequest({ ...DeleteRangeRequest.create(), key: key('a') })).toBeUndefined();
     for (const sortOrder of [0, 1, 2]) expect(range({ key: key('a'), sortOrder })).toBeUndefined();
     for (const sortTarget of [0, 1, 2, 3, 4]) expect(range({ key: key('a'), sortTarget })).toBeUndefined();
     for (const odd of [{ sortOrder: -1 }, { sortOrder: 3 }, { sortTarget: -1 }, { sortTarget: 5 }])
@@ -56,9 +56,9 @@ describe('single requests', () => {
       expect(check([nested([], [op])])).toBe(errors.emptyKey);
     }
     expect(check([{}])).toBe(errors.keyNotFound);
-    expect(checkTxn(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: none }] })), 128)).toBe(errors.emptyKey);
-    expect(checkTxn(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }] })), 128)).toBeUndefined();
-    expect(checkTxn(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: key('b') }] })), 1)).toBe(errors.tooManyOps);
+    expect(checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: none }] })), 128)).toBe(errors.emptyKey);
+    expect(checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }] })), 128)).toBeUndefined();
+    expect(checkTxnRequest(TxnRequest.decode(TxnRequest.encode({ compare: [{ key: key('a') }, { key: key('b') }] })), 1)).toBe(errors.tooManyOps);
   });
 });
 
@@ -130,17 +130,17 @@ describe('txns that would end a real etcd', () => {
   });
 
   it('refuses alarms with an unknown action', () => {
-    expect(checkAlarm({ action: 3, memberID: 0n, alarm: 1 })?.code).toBe(3);
-    expect(checkAlarm({ action: -1, memberID: 0n, alarm: 1 })?.code).toBe(3);
-    expect(checkAlarm({ action: 2, memberID: 0n, alarm: 1 })).toBeUndefined();
-    expect(checkAlarm({ action: 0, memberID: 0n, alarm: 0 })).toBeUndefined();
+    expect(checkAlarmRequest({ action: 3, memberID: 0n, alarm: 1 })?.code).toBe(3);
+    expect(checkAlarmRequest({ action: -1, memberID: 0n, alarm: 1 })?.code).toBe(3);
+    expect(checkAlarmRequest({ action: 2, memberID: 0n, alarm: 1 })).toBeUndefined();
+    expect(checkAlarmRequest({ action: 0, memberID: 0n, alarm: 0 })).toBeUndefined();
   });
 
   it('refuses to raise alarms of an unknown kind, and lets any be asked for or taken back', () => {
-    for (const alarm of [0, 1, 2]) expect(checkAlarm({ action: 1, memberID: 0n, alarm })).toBeUndefined();
+    for (const alarm of [0, 1, 2]) expect(checkAlarmRequest({ action: 1, memberID: 0n, alarm })).toBeUndefined();
     for (const alarm of [-1, 3]) {
-      expect(checkAlarm({ action: 1, memberID: 0n, alarm })).toBe(errors.unknownAlarmType);
-      expect([0, 2].map((action) => checkAlarm({ action, memberID: 0n, alarm }))).toEqual([undefined, undefined]);
+      expect(checkAlarmRequest({ action: 1, memberID: 0n, alarm })).toBe(errors.unknownAlarmType);
+      expect([0, 2].map((action) => checkAlarmRequest({ action, memberID: 0n, alarm }))).toEqual([undefined, undefined]);
     }
   });
 });

@@ -2,11 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import { type Compare, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { RangeQuery, RangeResult } from '../../../../src/server/mvcc/types.ts';
-import { takenBranches } from '../../../../src/server/txn/compare.ts';
-import { keysPerStep, noPause, toEnd } from '../../../../src/server/txn/steps.ts';
+import { chooseTxnBranches } from '../../../../src/server/txn/compare.ts';
+import { keysPerStep, unlimitedTimeSlice, runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
 
 type Row = Partial<KeyValue> & { readonly name: string };
 
@@ -16,58 +16,58 @@ function viewOf(rows: readonly Row[]): { range(query: RangeQuery): RangeResult; 
     reads: 0,
     range({ key, end, limit }) {
       this.reads++;
-      const from = latin1(key);
-      const to = end === undefined ? `${from}\0` : end.length === 0 ? '\uffff' : latin1(end);
+      const from = bytesToLatin1(key);
+      const to = end === undefined ? `${from}\0` : end.length === 0 ? '\uffff' : bytesToLatin1(end);
       const found = rows.filter((r) => r.name >= from && r.name < to);
-      const kvs = found.map(({ name, ...row }) => KeyValue.encode({ key: utf8(name), ...row }));
+      const kvs = found.map(({ name, ...row }) => KeyValue.encode({ key: utf8Bytes(name), ...row }));
       return { kvs: limit > 0 ? kvs.slice(0, limit) : kvs, count: found.length, rev: 9 };
     },
   };
 }
 
-const branches = (rows: readonly Row[], txn: Init<TxnRequest>): boolean[] =>
-  toEnd(takenBranches(viewOf(rows), TxnRequest.decode(TxnRequest.encode(txn)), noPause));
-const holds = (rows: readonly Row[], compare: Init<Compare>): boolean => branches(rows, { compare: [compare] })[0]!;
+const branches = (rows: readonly Row[], txn: MessageInit<TxnRequest>): boolean[] =>
+  runStepsToCompletion(chooseTxnBranches(viewOf(rows), TxnRequest.decode(TxnRequest.encode(txn)), unlimitedTimeSlice));
+const holds = (rows: readonly Row[], compare: MessageInit<Compare>): boolean => branches(rows, { compare: [compare] })[0]!;
 
 const [equal, greater, less, notEqual] = [0, 1, 2, 3];
 const [version, create, mod, value, lease] = [0, 1, 2, 3, 4];
-const row: Row = { name: 'k', version: 5, createRevision: 15, modRevision: 25, value: utf8('m'), lease: 35n };
+const row: Row = { name: 'k', version: 5, createRevision: 15, modRevision: 25, value: utf8Bytes('m'), lease: 35n };
 
 describe('a compare of a key', () => {
   it.each([
     [version, [{ version: 4 }, { version: 5 }, { version: 6 }]],
     [create, [{ createRevision: 14 }, { createRevision: 15 }, { createRevision: 16 }]],
     [mod, [{ modRevision: 24 }, { modRevision: 25 }, { modRevision: 26 }]],
-    [value, [{ value: utf8('l') }, { value: utf8('m') }, { value: utf8('n') }]],
+    [value, [{ value: utf8Bytes('l') }, { value: utf8Bytes('m') }, { value: utf8Bytes('n') }]],
     [lease, [{ lease: 34n }, { lease: 35n }, { lease: 36n }]],
   ])('by target %d holds for what stands below, at and above it', (target, operands) => {
-    const outcome = (result: number): boolean[] => operands.map((o) => holds([row], { key: utf8('k'), target, result, ...o }));
+    const outcome = (result: number): boolean[] => operands.map((o) => holds([row], { key: utf8Bytes('k'), target, result, ...o }));
     expect(outcome(equal)).toEqual([false, true, false]);
     expect(outcome(notEqual)).toEqual([true, false, true]);
     expect(outcome(greater)).toEqual([true, false, false]);
     expect(outcome(less)).toEqual([false, false, true]);
     // Results and targets that the schema has no name for.
     expect(outcome(9)).toEqual([true, true, true]);
-    expect(holds([row], { key: utf8('k'), target: 9, result: equal })).toBe(true);
+    expect(holds([row], { key: utf8Bytes('k'), target: 9, result: equal })).toBe(true);
   });
 
   it('takes an operand of another kind as nothing', () => {
     for (const target of [version, create, mod, value, lease]) {
-      expect(holds([row], { key: utf8('k'), target, result: greater })).toBe(true);
-      expect(holds([row], { key: utf8('k'), target, result: equal })).toBe(false);
-      expect(holds([{ name: 'k' }], { key: utf8('k'), target, result: equal })).toBe(true);
+      expect(holds([row], { key: utf8Bytes('k'), target, result: greater })).toBe(true);
+      expect(holds([row], { key: utf8Bytes('k'), target, result: equal })).toBe(false);
+      expect(holds([{ name: 'k' }], { key: utf8Bytes('k'), target, result: equal })).toBe(true);
     }
   });
 
   it('that is not there sees zeros, and no value whatever', () => {
-    for (const target of [version, create, mod, lease]) expect(holds([], { key: utf8('k'), target, result: equal })).toBe(true);
-    for (const result of [equal, greater, less, notEqual, 9]) expect(holds([], { key: utf8('k'), target: value, result })).toBe(false);
+    for (const target of [version, create, mod, lease]) expect(holds([], { key: utf8Bytes('k'), target, result: equal })).toBe(true);
+    for (const result of [equal, greater, less, notEqual, 9]) expect(holds([], { key: utf8Bytes('k'), target: value, result })).toBe(false);
   });
 });
 
 describe('a compare of a range', () => {
   const many = Array.from({ length: 3 * keysPerStep }, (_, i) => ({ name: `k${String(i).padStart(4, '0')}`, version: 1 }));
-  const all = { key: utf8('k'), rangeEnd: utf8('l'), target: version, result: equal, version: 1 };
+  const all = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), target: version, result: equal, version: 1 };
 
   it.each([1, keysPerStep - 1, keysPerStep, keysPerStep + 1, 3 * keysPerStep])('holds when it does for each of %d keys', (count) => {
     const rows = many.slice(0, count);
@@ -90,7 +90,7 @@ describe('a compare of a range', () => {
 
   it('may pause between pages', () => {
     const txn = TxnRequest.decode(TxnRequest.encode({ compare: [all] }));
-    const steps = takenBranches(viewOf(many), txn, { isOver: () => true });
+    const steps = chooseTxnBranches(viewOf(many), txn, { isOver: () => true });
     let pauses = 0;
     for (let step = steps.next(); step.done !== true; step = steps.next()) pauses++;
     expect(pauses).toBe(3);
@@ -98,12 +98,12 @@ describe('a compare of a range', () => {
 });
 
 it('the branches of nested txns are decided in order, those of the branch not taken never', () => {
-  const there = { key: utf8('k'), target: version, result: greater };
+  const there = { key: utf8Bytes('k'), target: version, result: greater };
   const gone = { ...there, result: equal };
-  const nested = (compare: Init<Compare>[], success: Init<TxnRequest>['success'] = []) => ({ requestTxn: { compare, success } });
+  const nested = (compare: MessageInit<Compare>[], success: MessageInit<TxnRequest>['success'] = []) => ({ requestTxn: { compare, success } });
   const txn = {
     compare: [there, there],
-    success: [nested([gone]), { requestRange: { key: utf8('k') } }, nested([there], [nested([there, gone])])],
+    success: [nested([gone]), { requestRange: { key: utf8Bytes('k') } }, nested([there], [nested([there, gone])])],
     failure: [nested([there])],
   };
   expect(branches([row], txn)).toEqual([true, false, true, false]);

@@ -1,23 +1,23 @@
 // Operations of a txn on a store: what they answer, what they refuse before anything is written, and in which order they see each other.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { TxnRequest, TxnResponse, type RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
-import { readTxn, writeTxn } from '../../../../src/server/txn/execute.ts';
-import { noPause, toEnd } from '../../../../src/server/txn/steps.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
+import { executeReadTxn, executeWriteTxn } from '../../../../src/server/txn/execute.ts';
+import { unlimitedTimeSlice, runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-type Op = Init<RequestOp>;
+type Op = MessageInit<RequestOp>;
 
-let store: Store;
+let store: WatchableStore;
 let backend: ModelBackend;
 beforeEach(() => {
   backend = new ModelBackend();
-  store = new Store({ backend, clock: new FakeClock({ startMs: 1000 }), log: silentLog });
+  store = new WatchableStore({ backend, clock: new FakeClock({ startMs: 1000 }), log: silentLog });
   // Revisions 2, 3 and 4.
   for (const [key, value, lease] of [
     ['a', '1', 5n],
@@ -25,12 +25,12 @@ beforeEach(() => {
     ['c', '3', 5n],
   ] as const) {
     const write = store.write();
-    write.put(utf8(key), utf8(value), lease);
+    write.put(utf8Bytes(key), utf8Bytes(value), lease);
     write.end();
   }
 });
 
-const txnOf = (success: Op[], more: Init<TxnRequest> = {}): TxnRequest => TxnRequest.decode(TxnRequest.encode({ success, ...more }));
+const txnOf = (success: Op[], more: MessageInit<TxnRequest> = {}): TxnRequest => TxnRequest.decode(TxnRequest.encode({ success, ...more }));
 const scope = (compactRev = -1) => ({
   rev: store.currentRev,
   compactRev,
@@ -40,9 +40,9 @@ const scope = (compactRev = -1) => ({
 /** Operations of the store's transactions. */
 let counted: number[] = [];
 
-function run(ops: Op[], more: Init<TxnRequest> = {}, compactRev = -1): { error: Status | undefined; answer: TxnResponse } {
+function run(ops: Op[], more: MessageInit<TxnRequest> = {}, compactRev = -1): { error: Status | undefined; answer: TxnResponse } {
   const write = store.write();
-  const { error, body } = toEnd(writeTxn(write, txnOf(ops, more), scope(compactRev), noPause));
+  const { error, body } = runStepsToCompletion(executeWriteTxn(write, txnOf(ops, more), scope(compactRev), unlimitedTimeSlice));
   write.end();
   return { error, answer: TxnResponse.decode(Buffer.from(body)) };
 }
@@ -50,10 +50,10 @@ function run(ops: Op[], more: Init<TxnRequest> = {}, compactRev = -1): { error: 
 /** `key=value@lease`, of all keys. */
 const content = (): string[] => {
   const { answer } = run([{ requestRange: { key: Buffer.of(0), rangeEnd: Buffer.of(0) } }]);
-  return answer.responses[0]!.responseRange!.kvs.map((kv) => `${latin1(kv.key)}=${latin1(kv.value)}@${kv.lease}`);
+  return answer.responses[0]!.responseRange!.kvs.map((kv) => `${bytesToLatin1(kv.key)}=${bytesToLatin1(kv.value)}@${kv.lease}`);
 };
-const put = (key: string, value: string, more: object = {}): Op => ({ requestPut: { key: utf8(key), value: utf8(value), ...more } });
-const del = (key: string, end = '', more: object = {}): Op => ({ requestDeleteRange: { key: utf8(key), rangeEnd: utf8(end), ...more } });
+const put = (key: string, value: string, more: object = {}): Op => ({ requestPut: { key: utf8Bytes(key), value: utf8Bytes(value), ...more } });
+const del = (key: string, end = '', more: object = {}): Op => ({ requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(end), ...more } });
 
 describe('a put', () => {
   it.each([
@@ -72,7 +72,7 @@ describe('a put', () => {
     const { answer } = run([put('a', 'new', { prevKv: true }), put('d', 'new', { prevKv: true })]);
     const [former, none] = answer.responses.map((r) => r.responsePut?.prevKv);
     expect([former?.value, former?.modRevision, former?.lease]).toEqual(
-      [utf8('1'), 2, 5n].map((v) => (v instanceof Uint8Array ? Buffer.from(v) : v)),
+      [utf8Bytes('1'), 2, 5n].map((v) => (v instanceof Uint8Array ? Buffer.from(v) : v)),
     );
     expect(none).toBeUndefined();
   });
@@ -86,13 +86,13 @@ it('a delete tells how many keys it removed, and which where that is wanted', ()
     [1, 5],
     [0, 5],
   ]);
-  expect(deletes.map((d) => d.prevKvs.map((kv) => latin1(kv.key)).join())).toEqual(['a,b', '', '']);
+  expect(deletes.map((d) => d.prevKvs.map((kv) => bytesToLatin1(kv.key)).join())).toEqual(['a,b', '', '']);
   expect(content()).toEqual([]);
 });
 
 it('operations see what those before them did, compares do not', () => {
-  const range = { requestRange: { key: utf8('a'), rangeEnd: utf8('z') } };
-  const there = { key: utf8('x'), target: 0, result: 1 };
+  const range = { requestRange: { key: utf8Bytes('a'), rangeEnd: utf8Bytes('z') } };
+  const there = { key: utf8Bytes('x'), target: 0, result: 1 };
   const { answer } = run([
     range,
     put('x', 'y'),
@@ -102,7 +102,7 @@ it('operations see what those before them did, compares do not', () => {
     { requestTxn: { compare: [there], success: [range], failure: [] } },
   ]);
   const ranges = answer.responses.flatMap((r) => r.responseRange ?? []);
-  expect(ranges.map((r) => [r.kvs.map((kv) => latin1(kv.key)).join(''), r.count, r.header?.revision])).toEqual([
+  expect(ranges.map((r) => [r.kvs.map((kv) => bytesToLatin1(kv.key)).join(''), r.count, r.header?.revision])).toEqual([
     ['abc', 3, 4],
     ['abcx', 4, 5],
     ['cx', 2, 5],
@@ -117,12 +117,12 @@ it.each([true, false])('a compare of versions and revisions needs the row only w
   const known: Record<string, object> = { a: { version: 2, createRevision: 2 }, b: { version: 1, createRevision: 3 } };
   backend.latest = (key) => {
     const newest = latest.call(backend, key);
-    return newest === undefined ? undefined : { ...newest, ...(isKnown ? known[latin1(key)] : undefined) };
+    return newest === undefined ? undefined : { ...newest, ...(isKnown ? known[bytesToLatin1(key)] : undefined) };
   };
   const reads = vi.spyOn(backend, 'read');
   const numbers = (key: string): number[] =>
     ['version', 'createRevision', 'modRevision'].map((field, target) =>
-      [0, 1, 2, 3, 4, 5].findIndex((n) => run([], { compare: [{ key: utf8(key), target, result: 0, [field]: n }] }).answer.succeeded),
+      [0, 1, 2, 3, 4, 5].findIndex((n) => run([], { compare: [{ key: utf8Bytes(key), target, result: 0, [field]: n }] }).answer.succeeded),
     );
   expect(['a', 'b', 'c', 'd'].map(numbers)).toEqual([
     [2, 2, 5],
@@ -135,8 +135,8 @@ it.each([true, false])('a compare of versions and revisions needs the row only w
 
 it('a nested txn runs in its place, and answers for itself', () => {
   const { answer } = run([
-    { requestTxn: { success: [put('n', '1'), { requestRange: { key: utf8('n') } }] } },
-    { requestRange: { key: utf8('n') } },
+    { requestTxn: { success: [put('n', '1'), { requestRange: { key: utf8Bytes('n') } }] } },
+    { requestRange: { key: utf8Bytes('n') } },
   ]);
   const [nested, after] = answer.responses;
   expect(nested?.responseTxn?.succeeded).toBe(true);
@@ -148,14 +148,14 @@ it('a nested txn runs in its place, and answers for itself', () => {
 });
 
 it('the branch that was not taken neither runs nor is checked', () => {
-  const gone = { key: utf8('x'), target: 0, result: 1 };
+  const gone = { key: utf8Bytes('x'), target: 0, result: 1 };
   const { error, answer } = run([put('a', 'no', { lease: 99n })], { compare: [gone], failure: [put('b', 'yes')] });
   expect([error, answer.succeeded, answer.responses.length]).toEqual([undefined, false, 1]);
   expect(content()).toEqual(['a=1@5', 'b=yes@0', 'c=3@5']);
 });
 
 describe('refused as a whole', () => {
-  const keep = (key: string, what: object = { ignoreValue: true }): Op => ({ requestPut: { key: utf8(key), ...what } });
+  const keep = (key: string, what: object = { ignoreValue: true }): Op => ({ requestPut: { key: utf8Bytes(key), ...what } });
   it.each<[string, Op[], Status]>([
     ['a lease that is not there', [put('x', '1', { lease: 7n })], errors.leaseNotFound],
     ['a value kept that is not there', [keep('x')], errors.keyNotFound],
@@ -165,8 +165,8 @@ describe('refused as a whole', () => {
     ['… with all behind it', [del('b', '\0'), keep('c')], errors.keyNotFound],
     ['… in a nested txn', [{ requestTxn: { success: [del('a')] } }, keep('a')], errors.keyNotFound],
     ['… and put between, another key', [del('a', 'c'), put('b', '1'), keep('a')], errors.keyNotFound],
-    ['a revision to come', [{ requestRange: { key: utf8('a'), revision: 5 } }], errors.futureRev],
-    ['a compacted revision', [{ requestRange: { key: utf8('a'), revision: 2 } }], errors.compacted],
+    ['a revision to come', [{ requestRange: { key: utf8Bytes('a'), revision: 5 } }], errors.futureRev],
+    ['a compacted revision', [{ requestRange: { key: utf8Bytes('a'), revision: 2 } }], errors.compacted],
   ])('%s', (_, ops, status) => {
     const { error, answer } = run([put('z', 'first'), ...ops], {}, 3);
     expect([error, answer.responses]).toEqual([status, []]);
@@ -178,7 +178,7 @@ describe('refused as a whole', () => {
     ['one at the end of a deleted range', [del('a', 'c'), keep('c')]],
     ['one before a deleted range', [del('b', '\0'), keep('a')]],
     ['one beside a deleted key', [del('a'), keep('b')]],
-    ['the newest revision, and the compacted one itself', [3, 4, 0].map((revision) => ({ requestRange: { key: utf8('a'), revision } }))],
+    ['the newest revision, and the compacted one itself', [3, 4, 0].map((revision) => ({ requestRange: { key: utf8Bytes('a'), revision } }))],
   ])('but not %s', (_, ops) => {
     expect(run(ops, {}, 3).error).toBeUndefined();
   });
@@ -186,9 +186,9 @@ describe('refused as a whole', () => {
 
 it('a txn that only reads is answered from any view, a large answer like a small one', () => {
   const write = store.write();
-  write.put(utf8('large'), new Uint8Array(3 << 20), 0n);
+  write.put(utf8Bytes('large'), new Uint8Array(3 << 20), 0n);
   write.end();
-  const read = (key: string) => readTxn(store, txnOf([{ requestRange: { key: utf8(key) } }]), scope());
+  const read = (key: string) => executeReadTxn(store, txnOf([{ requestRange: { key: utf8Bytes(key) } }]), scope());
   for (let i = 0; i < 2; i++) {
     expect(TxnResponse.decode(Buffer.from(read('large').body)).responses[0]?.responseRange?.kvs[0]?.value.length).toBe(3 << 20);
     expect(TxnResponse.decode(Buffer.from(read('a').body)).responses[0]?.responseRange?.count).toBe(1);
@@ -197,27 +197,27 @@ it('a txn that only reads is answered from any view, a large answer like a small
 
 it.each([0, 1, 63, 64, 65, 130, 200, 250])('a limit of %d holds over pages', (limit) => {
   const write = store.write();
-  for (let i = 0; i < 200; i++) write.put(utf8(`p${String(i).padStart(3, '0')}`), utf8('v'), 0n);
+  for (let i = 0; i < 200; i++) write.put(utf8Bytes(`p${String(i).padStart(3, '0')}`), utf8Bytes('v'), 0n);
   write.end();
-  const { answer } = run([{ requestRange: { key: utf8('p'), rangeEnd: utf8('q'), limit } }]);
+  const { answer } = run([{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q'), limit } }]);
   const range = answer.responses[0]!.responseRange!;
   const wanted = limit === 0 ? 200 : Math.min(limit, 200);
-  expect(range.kvs.map((kv) => latin1(kv.key))).toEqual(Array.from({ length: wanted }, (_, i) => `p${String(i).padStart(3, '0')}`));
+  expect(range.kvs.map((kv) => bytesToLatin1(kv.key))).toEqual(Array.from({ length: wanted }, (_, i) => `p${String(i).padStart(3, '0')}`));
   expect([range.count, range.more]).toEqual([200, wanted < 200]);
 });
 
 it.each<[string, Op[], number]>([
-  ['a range: read, then written', [{ requestRange: { key: utf8('p'), rangeEnd: utf8('q') } }], 18],
-  ['a range with a large limit', [{ requestRange: { key: utf8('p'), rangeEnd: utf8('q'), limit: 600 } }], 17],
+  ['a range: read, then written', [{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q') } }], 18],
+  ['a range with a large limit', [{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q'), limit: 600 } }], 17],
   ['a delete', [del('p', 'q')], 9],
   ['a delete that gives the former rows: read, deleted, written', [del('p', 'q', { prevKv: true })], 27],
-  ['many small operations', Array.from({ length: 128 }, () => ({ requestRange: { key: utf8('a') } })), 4],
+  ['many small operations', Array.from({ length: 128 }, () => ({ requestRange: { key: utf8Bytes('a') } })), 4],
 ])('long work may pause after 64 keys or 32 operations: %s', (_, ops, pauses) => {
   const before = store.write();
-  for (let i = 0; i < 640; i++) before.put(utf8(`p${String(i).padStart(3, '0')}`), utf8('v'), 0n);
+  for (let i = 0; i < 640; i++) before.put(utf8Bytes(`p${String(i).padStart(3, '0')}`), utf8Bytes('v'), 0n);
   before.end();
   const write = store.write();
-  const steps = writeTxn(write, txnOf(ops), scope(), { isOver: () => true });
+  const steps = executeWriteTxn(write, txnOf(ops), scope(), { isOver: () => true });
   let count = 0;
   for (let step = steps.next(); step.done !== true; step = steps.next()) count++;
   write.end();
@@ -225,10 +225,10 @@ it.each<[string, Op[], number]>([
 });
 
 it('tells of how many reads and writes it was, compares and checks apart when it writes', () => {
-  const key = utf8('a');
+  const key = utf8Bytes('a');
   const compare = [{ key, target: 0, version: 1 }];
   const get = { requestRange: { key } };
-  const put = { requestPut: { key, value: utf8('2') } };
+  const put = { requestPut: { key, value: utf8Bytes('2') } };
   const cases: [Op[], number[]][] = [
     [[put], [1, 1]],
     [
@@ -239,7 +239,7 @@ it('tells of how many reads and writes it was, compares and checks apart when it
       [get, put],
       [1, 2],
     ],
-    [[{ requestPut: { key, value: utf8('2'), prevKv: true } }], [1, 2]],
+    [[{ requestPut: { key, value: utf8Bytes('2'), prevKv: true } }], [1, 2]],
     [[{ requestPut: { key, ignoreValue: true } }], [2, 2]],
     [[{ requestDeleteRange: { key, prevKv: true } }], [1, 2]],
     [[{ requestTxn: { success: [put] } }], [1, 1]],
@@ -252,6 +252,6 @@ it('tells of how many reads and writes it was, compares and checks apart when it
     expect(counted, JSON.stringify(ops)).toEqual(wanted);
   }
   counted = [];
-  readTxn(store, txnOf([get, get]), scope());
+  executeReadTxn(store, txnOf([get, get]), scope());
   expect(counted).toEqual([2]);
 });

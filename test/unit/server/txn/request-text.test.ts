@@ -1,22 +1,22 @@
 // Requests as the log shows them: their shape and sizes, nothing of their content.
 import { expect, it } from 'vitest';
 import { InternalRaftRequest, RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../src/api/proto-io.ts';
-import { utf8 } from '../../../../src/base/bytes.ts';
-import { keyTexts, requestText } from '../../../../src/server/txn/request-text.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { formatRequestKeys, formatRequestForLog } from '../../../../src/server/txn/request-text.ts';
 
 const header = { ID: 7n, username: '', authRevision: 0 };
-const text = (r: Init<InternalRaftRequest>): string =>
-  requestText(InternalRaftRequest.decode(InternalRaftRequest.encode({ header, ...r } as never)));
-const key = utf8('secret');
+const text = (r: MessageInit<InternalRaftRequest>): string =>
+  formatRequestForLog(InternalRaftRequest.decode(InternalRaftRequest.encode({ header, ...r } as never)));
+const key = utf8Bytes('secret');
 
 it.each([
-  [{ put: { key, value: utf8('v') } }, 'header:<ID:7> put:<key_size:6 value_size:1 >'],
-  [{ put: { key, value: utf8('v'), lease: 5n } }, 'header:<ID:7> put:<key_size:6 value_size:1 lease:5 >'],
+  [{ put: { key, value: utf8Bytes('v') } }, 'header:<ID:7> put:<key_size:6 value_size:1 >'],
+  [{ put: { key, value: utf8Bytes('v'), lease: 5n } }, 'header:<ID:7> put:<key_size:6 value_size:1 lease:5 >'],
   [{ header: { ...header, username: 'a' }, put: { key } }, 'header:<ID:7 username:"a"> put:<key_size:6 value_size:0 >'],
-  [{ deleteRange: { key, rangeEnd: utf8('x') } }, 'header:{ID:7}  delete_range:{key_size:6 range_end_size:1}'],
+  [{ deleteRange: { key, rangeEnd: utf8Bytes('x') } }, 'header:{ID:7}  delete_range:{key_size:6 range_end_size:1}'],
   [
-    { range: { key, rangeEnd: utf8('x'), limit: 5, revision: 4, serializable: true, keysOnly: true, countOnly: true } },
+    { range: { key, rangeEnd: utf8Bytes('x'), limit: 5, revision: 4, serializable: true, keysOnly: true, countOnly: true } },
     'header:{ID:7}  range:{key_size:6 range_end_size:1 limit:5 revision:4 serializable:true keys_only:true count_only:true}',
   ],
   [{ range: { key } }, 'header:{ID:7}  range:{key_size:6}'],
@@ -35,7 +35,7 @@ it.each([
     },
     'header:<ID:7> txn:<compare:1 success:<request_put:<key_size:6 value_size:0 > request_range:{key_size:6}> failure:<request_delete_range:{key_size:6} request_txn:{}>>',
   ],
-] as [Init<InternalRaftRequest>, string][])('%o', (request, expected) => {
+] as [MessageInit<InternalRaftRequest>, string][])('%o', (request, expected) => {
   expect(text(request)).toBe(expected);
 });
 
@@ -46,7 +46,7 @@ it('a txn of many operations stays short', () => {
 });
 
 it('an entry without a header, as old members wrote them, has an ID of its own, and one without content is empty', () => {
-  expect(requestText(InternalRaftRequest.decode(InternalRaftRequest.encode({ ID: 9n })))).toBe('header:{ID:9}  empty:{}');
+  expect(formatRequestForLog(InternalRaftRequest.decode(InternalRaftRequest.encode({ ID: 9n })))).toBe('header:{ID:9}  empty:{}');
 });
 
 it('sixteen operations are all told', () => {
@@ -56,17 +56,17 @@ it('sixteen operations are all told', () => {
 });
 
 it('keys are named for those who ask, each once and no longer than 256 bytes', () => {
-  const key = utf8('a');
+  const key = utf8Bytes('a');
   const op = (more: object): RequestOp => ({ ...RequestOp.create(), ...more });
-  expect(keyTexts({ key, value: key })).toEqual(['a']);
-  expect(keyTexts({ key, rangeEnd: utf8('b') })).toEqual(['[a, b)']);
-  expect(keyTexts({ key, rangeEnd: Uint8Array.of(0) })).toEqual(['[a, ∞)']);
-  expect(keyTexts({ key: utf8('x'.repeat(300)) })).toEqual([`${'x'.repeat(256)}…`]);
+  expect(formatRequestKeys({ key, value: key })).toEqual(['a']);
+  expect(formatRequestKeys({ key, rangeEnd: utf8Bytes('b') })).toEqual(['[a, b)']);
+  expect(formatRequestKeys({ key, rangeEnd: Uint8Array.of(0) })).toEqual(['[a, ∞)']);
+  expect(formatRequestKeys({ key: utf8Bytes('x'.repeat(300)) })).toEqual([`${'x'.repeat(256)}…`]);
   const success = [
     op({ requestPut: { key } }),
     op({ requestRange: { key } }),
-    op({ requestTxn: { success: [op({ requestPut: { key: utf8('c') } })] } }),
+    op({ requestTxn: { success: [op({ requestPut: { key: utf8Bytes('c') } })] } }),
   ];
-  expect(keyTexts({ compare: [], success, failure: [op({ requestDeleteRange: { key: utf8('d') } })] })).toEqual(['a', 'c', 'd']);
-  expect(keyTexts({})).toEqual([]);
+  expect(formatRequestKeys({ compare: [], success, failure: [op({ requestDeleteRange: { key: utf8Bytes('d') } })] })).toEqual(['a', 'c', 'd']);
+  expect(formatRequestKeys({})).toEqual([]);
 });

@@ -1,15 +1,15 @@
 // What the store says of a revision, in etcd's words; anything else that is thrown is a fault and goes on upwards.
 import { expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
-import { revisionStatus, thrownRevisionStatus } from '../../../../src/server/txn/revision-status.ts';
+import { revisionErrorStatus, readErrorStatusOrThrow } from '../../../../src/server/txn/revision-status.ts';
 
 it.each([
   ['compacted', errors.compacted],
   ['future-revision', errors.futureRev],
   ['damaged-row', errors.damagedRow],
 ] as const)('%s', (code, status) => {
-  expect(revisionStatus({ code } as never)).toBe(status);
-  expect(thrownRevisionStatus(Object.assign(new Error('x'), { code }))).toBe(status);
+  expect(revisionErrorStatus({ code } as never)).toBe(status);
+  expect(readErrorStatusOrThrow(Object.assign(new Error('x'), { code }))).toBe(status);
 });
 
 it.each([
@@ -20,7 +20,7 @@ it.each([
 ])('throws what is no answer: %s', (error) => {
   let thrown: unknown = 'nothing';
   try {
-    thrownRevisionStatus(error);
+    readErrorStatusOrThrow(error);
   } catch (e) {
     thrown = e;
   }

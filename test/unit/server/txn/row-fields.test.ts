@@ -1,20 +1,20 @@
 // Stored rows are read and cut field by field, in whatever order these stand.
 import { expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { latin1, utf8 } from '../../../../src/base/bytes.ts';
-import { keyOnlyRow, noRow, rowFields, valuelessRow } from '../../../../src/server/txn/row-fields.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { stripValueAndLease, missingKeyFields, decodeRowFields, stripRowValue } from '../../../../src/server/txn/row-fields.ts';
 
-const full = { key: utf8('k'), createRevision: 2 ** 40, modRevision: 2 ** 41, version: 300, value: utf8('v'), lease: -(2n ** 62n) };
+const full = { key: utf8Bytes('k'), createRevision: 2 ** 40, modRevision: 2 ** 41, version: 300, value: utf8Bytes('v'), lease: -(2n ** 62n) };
 const stored = KeyValue.encode(full);
 /** A field of a later schema: number 9, a varint. */
 const later = Buffer.of(0x48, 5);
 
 it('all fields are read, whatever stands among them', () => {
-  expect(rowFields(Buffer.concat([later, stored, later]))).toEqual(full);
-  expect(rowFields(new Uint8Array(0))).toEqual(noRow);
+  expect(decodeRowFields(Buffer.concat([later, stored, later]))).toEqual(full);
+  expect(decodeRowFields(new Uint8Array(0))).toEqual(missingKeyFields);
 });
 
-const withoutValue = { ...full, value: noRow.value };
+const withoutValue = { ...full, value: missingKeyFields.value };
 const bare = { ...withoutValue, lease: 0n };
 const lease = KeyValue.encode({ lease: full.lease });
 const value = KeyValue.encode({ value: full.value });
@@ -31,12 +31,12 @@ it.each([
   ['two values', [value, rest, value]],
 ])('a row loses its value, and its lease where that is wanted: %s', (_, parts) => {
   const row = Buffer.concat(parts);
-  expect(KeyValue.decode(keyOnlyRow(row))).toEqual(bare);
-  expect(latin1(keyOnlyRow(row))).toBe(latin1(rest));
-  expect(KeyValue.decode(valuelessRow(row))).toEqual(parts.includes(lease) ? withoutValue : bare);
+  expect(KeyValue.decode(stripValueAndLease(row))).toEqual(bare);
+  expect(bytesToLatin1(stripValueAndLease(row))).toBe(bytesToLatin1(rest));
+  expect(KeyValue.decode(stripRowValue(row))).toEqual(parts.includes(lease) ? withoutValue : bare);
 });
 
 it('a row in order is cut without a copy, and what stands behind its value is kept', () => {
-  expect(keyOnlyRow(stored).buffer).toBe(stored.buffer);
-  expect(latin1(keyOnlyRow(Buffer.concat([stored, later])))).toBe(latin1(rest) + latin1(later));
+  expect(stripValueAndLease(stored).buffer).toBe(stored.buffer);
+  expect(bytesToLatin1(stripValueAndLease(Buffer.concat([stored, later])))).toBe(bytesToLatin1(rest) + bytesToLatin1(later));
 });

@@ -1,9 +1,9 @@
 // Which keys a transaction has deleted, after puts and deletes in any order.
 import { expect, test } from 'vitest';
 import { DeleteRangeRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import { latin1 } from '../../../../src/base/bytes.ts';
+import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { TxnDeletes } from '../../../../src/server/txn/txn-deletes.ts';
+import { TxnDeletedKeys } from '../../../../src/server/txn/txn-deletes.ts';
 
 const keys = ['a', 'a\0', 'b', 'c', 'c\xff', 'd', '\xff\xff'].map((key) => Buffer.from(key, 'latin1'));
 
@@ -12,15 +12,15 @@ test('the last write of a key decides', () => {
   const below = (n: number): number => random.u32() % n;
   const any = (): Buffer => keys[below(keys.length)] as Buffer;
   for (let run = 0; run < 100; run++) {
-    const deletes = new TxnDeletes();
+    const deletes = new TxnDeletedKeys();
     const gone = new Set<string>();
     const done: string[] = [];
     for (let i = 0; i < 8; i++) {
       const key = any();
       if (below(3) === 0) {
         deletes.put(key);
-        gone.delete(latin1(key));
-        done.push(`put ${latin1(key)}`);
+        gone.delete(bytesToLatin1(key));
+        done.push(`put ${bytesToLatin1(key)}`);
       } else {
         const rangeEnd = [Buffer.alloc(0), Buffer.alloc(1), any()][below(3)] as Buffer;
         deletes.delete({ ...DeleteRangeRequest.create(), key, rangeEnd });
@@ -29,11 +29,11 @@ test('the last write of a key decides', () => {
             rangeEnd.length === 0
               ? other.equals(key)
               : other.compare(key) >= 0 && (rangeEnd.equals(Buffer.alloc(1)) || other.compare(rangeEnd) < 0);
-          if (isIn) gone.add(latin1(other));
+          if (isIn) gone.add(bytesToLatin1(other));
         }
-        done.push(`delete ${latin1(key)} to ${latin1(rangeEnd)}`);
+        done.push(`delete ${bytesToLatin1(key)} to ${bytesToLatin1(rangeEnd)}`);
       }
-      expect(keys.filter((k) => deletes.has(k)).map(latin1), done.join(', ')).toEqual(keys.map(latin1).filter((k) => gone.has(k)));
+      expect(keys.filter((k) => deletes.has(k)).map(bytesToLatin1), done.join(', ')).toEqual(keys.map(bytesToLatin1).filter((k) => gone.has(k)));
     }
   }
 });

@@ -1,13 +1,13 @@
 // The next segment of the log, made ahead of time: how it grows, who gets it, and that none is left behind.
 import { describe, expect, it } from 'vitest';
 import { type DiskFile } from '../../../../src/base/disk.ts';
-import { SpareMaker } from '../../../../src/server/wal/spare.ts';
+import { WalSegmentPreallocator } from '../../../../src/server/wal/spare.ts';
 import { dir, machine, type Machine } from './harness.ts';
 
 const megabyte = 1 << 20;
 const segmentBytes = 8 * megabyte;
 
-function make(): { m: Machine; spares: SpareMaker; open: Set<DiskFile> } {
+function make(): { m: Machine; spares: WalSegmentPreallocator; open: Set<DiskFile> } {
   const m = machine();
   m.disk.mkdir(dir, 0o700);
   // Every file is given back.
@@ -20,11 +20,11 @@ function make(): { m: Machine; spares: SpareMaker; open: Set<DiskFile> } {
     open.add(file);
     return file;
   };
-  return { m, spares: new SpareMaker({ disk: m.disk, dir, log: m.options.log, segmentBytes }), open };
+  return { m, spares: new WalSegmentPreallocator({ disk: m.disk, dir, log: m.options.log, segmentBytes }), open };
 }
 const bytesOf = (m: Machine, name = '0.tmp'): number | undefined => m.disk.stat(`${dir}/${name}`)?.bytes;
 
-async function closed(m: Machine, spares: SpareMaker): Promise<void> {
+async function closed(m: Machine, spares: WalSegmentPreallocator): Promise<void> {
   let done = false;
   spares.close(() => (done = true));
   await m.clock.run(() => done);

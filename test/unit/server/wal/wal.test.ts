@@ -5,8 +5,8 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { EntryCodec, HardStateCodec } from '../../../../src/api/gen/raftpb.ts';
 import { Record as RecordCodec } from '../../../../src/api/gen/walpb.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { RecordType } from '../../../../src/server/wal/format.ts';
-import { RecordWriter } from '../../../../src/server/wal/record-writer.ts';
+import { WalRecordType } from '../../../../src/server/wal/format.ts';
+import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
@@ -36,7 +36,7 @@ describe('record writer', () => {
 
   test('equals the generated codecs on random records', () => {
     const random = new SeededRandom(3);
-    const writer = new RecordWriter(64);
+    const writer = new WalRecordWriter(64);
     let crc = 0;
     let want = Buffer.alloc(0);
     const frame = (type: number, data: Uint8Array): void => {
@@ -52,7 +52,7 @@ describe('record writer', () => {
       if (random.u32() % 4 === 0) {
         const hs = { term: random.u32() * (random.u32() % 1000), vote: random.u64() >> BigInt(random.u32() % 64), commit: random.u32() };
         writer.state(hs);
-        frame(RecordType.state, HardStateCodec.encode(hs));
+        frame(WalRecordType.state, HardStateCodec.encode(hs));
       } else {
         const e = {
           Type: random.u32() % 3,
@@ -61,7 +61,7 @@ describe('record writer', () => {
           Data: random.bytes(random.u32() % (random.u32() % 10 === 0 ? 70_000 : 200)),
         };
         writer.entry(e);
-        frame(RecordType.entry, EntryCodec.encode(e));
+        frame(WalRecordType.entry, EntryCodec.encode(e));
       }
     }
     expect(writer.crc).toBe(crc);
@@ -69,12 +69,12 @@ describe('record writer', () => {
   });
 
   test('S-088: a reused buffer leaves no old bytes in padding', () => {
-    const writer = new RecordWriter(4096);
-    writer.record(RecordType.metadata, Buffer.alloc(3000, 0xff));
+    const writer = new WalRecordWriter(4096);
+    writer.record(WalRecordType.metadata, Buffer.alloc(3000, 0xff));
     writer.reset();
     writer.crc = 0;
     writer.entry({ Type: 0, Term: 1, Index: 1, Data: Buffer.from('x') });
-    const clean = new RecordWriter(4096);
+    const clean = new WalRecordWriter(4096);
     clean.entry({ Type: 0, Term: 1, Index: 1, Data: Buffer.from('x') });
     expect(writer.bytes.subarray(0, writer.length)).toEqual(clean.bytes.subarray(0, clean.length));
   });
@@ -219,7 +219,7 @@ describe('saving and opening', () => {
   test('a log whose store lacks what those of others began with is never opened again, and its reason is all the advice', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
-    wal.lacksStore('the others were restored; restore this one');
+    wal.markStoreDataMissing('the others were restored; restore this one');
     await closed(m, wal);
     const reopen = (): unknown => WAL.open(m.options, noSnapshot);
     expect(codeOf(reopen)).toBe('lacks-store');
@@ -538,25 +538,25 @@ describe('a failing disk', () => {
 
 describe('S-016: content that cannot stand where it stands', () => {
   /** A log made of these records, the crc chain in order. */
-  function logOf(build: (w: RecordWriter) => void): ReturnType<typeof machine> {
+  function logOf(build: (w: WalRecordWriter) => void): ReturnType<typeof machine> {
     const m = machine();
     m.disk.mkdir(dir, 0o700);
-    const w = new RecordWriter(4096);
+    const w = new WalRecordWriter(4096);
     w.crcRecord();
-    w.record(RecordType.metadata, metadata);
-    w.record(RecordType.snapshot, Buffer.from('08001000', 'hex'));
+    w.record(WalRecordType.metadata, metadata);
+    w.record(WalRecordType.snapshot, Buffer.from('08001000', 'hex'));
     build(w);
     const file = m.disk.open(`${dir}/0000000000000000-0000000000000000.wal`, { write: true, create: true });
     file.write(w.bytes.subarray(0, w.length), 0);
     file.truncate(65_536);
     return m;
   }
-  const openCode = (build: (w: RecordWriter) => void): string => {
+  const openCode = (build: (w: WalRecordWriter) => void): string => {
     const m = logOf(build);
     return codeOf(() => WAL.open(m.options, noSnapshot));
   };
 
-  test.each<[string, string, (w: RecordWriter) => void]>([
+  test.each<[string, string, (w: WalRecordWriter) => void]>([
     ['a jump in the index', 'gap', (w) => [entry(1), entry(3)].forEach((e) => w.entry(e))],
     ['index zero', 'corrupt', (w) => w.entry(entry(0))],
     ['term zero', 'corrupt', (w) => w.entry(entry(1, 0))],
@@ -582,11 +582,11 @@ describe('S-016: content that cannot stand where it stands', () => {
       },
     ],
     ['a commit index beyond the log', 'ends-early', (w) => w.state(state(1, 1))],
-    ['a hard state without a field', 'corrupt', (w) => w.record(RecordType.state, Buffer.from('08011801', 'hex'))],
-    ['a hard state as an entry', 'corrupt', (w) => w.record(RecordType.entry, Buffer.from('080110071801', 'hex'))],
-    ['an entry as a hard state', 'corrupt', (w) => w.record(RecordType.state, Buffer.from('10011801', 'hex'))],
-    ['other metadata', 'metadata-conflict', (w) => w.record(RecordType.metadata, Buffer.from('0801', 'hex'))],
-    ['a snapshot without its configuration', 'corrupt', (w) => w.record(RecordType.snapshot, Buffer.from('08051001', 'hex'))],
+    ['a hard state without a field', 'corrupt', (w) => w.record(WalRecordType.state, Buffer.from('08011801', 'hex'))],
+    ['a hard state as an entry', 'corrupt', (w) => w.record(WalRecordType.entry, Buffer.from('080110071801', 'hex'))],
+    ['an entry as a hard state', 'corrupt', (w) => w.record(WalRecordType.state, Buffer.from('10011801', 'hex'))],
+    ['other metadata', 'metadata-conflict', (w) => w.record(WalRecordType.metadata, Buffer.from('0801', 'hex'))],
+    ['a snapshot without its configuration', 'corrupt', (w) => w.record(WalRecordType.snapshot, Buffer.from('08051001', 'hex'))],
     ['a crc record that differs', 'corrupt', (w) => ((w.crc ^= 1), w.crcRecord())],
     ['nothing wrong', 'no error', (w) => (w.entry(entry(1)), w.state(state(1, 1)))],
   ])('%s: %s', (_name, code, build) => {

@@ -1,10 +1,10 @@
 // Pages made by hand, each with one thing wrong: what is told of it, and what is read all the same where damage may be left out.
 import { describe, expect, it } from 'vitest';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
-import { type BoltError, BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
+import { type BoltFormatError, BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
-import { encodeMetaPage, writePageHeader } from '../../../../src/store/bbolt/format.ts';
-import { revisionKey } from '../../../../src/store/bbolt/revision-key.ts';
+import { encodeBoltMetaPage, writeBoltPageHeader } from '../../../../src/store/bbolt/format.ts';
+import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { diskFile } from './harness.ts';
 
 interface Entry {
@@ -17,7 +17,7 @@ const [leafFlag, branchFlag] = [2, 1];
 /** A leaf page, or with `bytes` a longer or shorter one. */
 function leaf(id: number, entries: readonly Entry[], bytes = 4096): Buffer {
   const b = Buffer.alloc(bytes);
-  writePageHeader(b, 0, { id, flags: leafFlag, count: entries.length, overflow: Math.max(0, bytes / 4096 - 1) });
+  writeBoltPageHeader(b, 0, { id, flags: leafFlag, count: entries.length, overflow: Math.max(0, bytes / 4096 - 1) });
   let data = 16 + 16 * entries.length;
   for (const [i, { key, value = '', flags = 0 }] of entries.entries()) {
     const at = 16 + 16 * i;
@@ -31,7 +31,7 @@ function leaf(id: number, entries: readonly Entry[], bytes = 4096): Buffer {
 
 function branch(id: number, children: readonly (readonly [key: string, page: number])[]): Buffer {
   const b = Buffer.alloc(4096);
-  writePageHeader(b, 0, { id, flags: branchFlag, count: children.length, overflow: 0 });
+  writeBoltPageHeader(b, 0, { id, flags: branchFlag, count: children.length, overflow: 0 });
   let data = 16 + 16 * children.length;
   for (const [i, [key, page]] of children.entries()) {
     const at = 16 + 16 * i;
@@ -52,11 +52,11 @@ function bucket(name: string, page: number): Entry {
 function fileOf(pages: readonly Buffer[], root = leaf(2, [bucket('auth', 3)])): Buffer {
   const body = Buffer.concat([root, ...pages]);
   const meta = { pageBytes: 4096, root: 2, pages: 2 + body.length / 4096, txid: 1n };
-  return Buffer.concat([encodeMetaPage(0, meta), encodeMetaPage(1, meta), body]);
+  return Buffer.concat([encodeBoltMetaPage(0, meta), encodeBoltMetaPage(1, meta), body]);
 }
 const patched = (page: Buffer, write: (b: Buffer) => void): Buffer => (write(page), page);
 
-function keysOf(file: Buffer, onDamage?: (error: BoltError) => void): string[] {
+function keysOf(file: Buffer, onDamage?: (error: BoltFormatError) => void): string[] {
   const cursor = new BoltReader(diskFile(file, '/some.db'), { onDamage }).cursor('auth');
   const keys: string[] = [];
   while (cursor?.next() === true) keys.push(Buffer.from(cursor.key).toString());
@@ -147,7 +147,7 @@ describe('a damaged page', () => {
   ])('%s', (_name, pages, what, rest) => {
     const message = `/some.db: ${what.replace('’', "'")}`;
     expect(() => keysOf(fileOf(pages))).toThrow(message);
-    const told: BoltError[] = [];
+    const told: BoltFormatError[] = [];
     expect(keysOf(fileOf(pages), (error) => told.push(error))).toEqual(rest);
     expect(told.map((e) => e.message)).toEqual([message]);
     expect(what.startsWith(`page ${told[0]?.page}:`)).toBe(true);
@@ -202,10 +202,10 @@ describe('buckets', () => {
 });
 
 describe('meta pages', () => {
-  const metaOf = (pageBytes: number, txid: bigint): Buffer => encodeMetaPage(0, { pageBytes, root: 2, pages: 3, txid });
+  const metaOf = (pageBytes: number, txid: bigint): Buffer => encodeBoltMetaPage(0, { pageBytes, root: 2, pages: 3, txid });
   function fileWith(pageBytes: number, metas: readonly Buffer[]): Buffer {
     const root = Buffer.alloc(pageBytes);
-    writePageHeader(root, 0, { id: 2, flags: leafFlag, count: 0, overflow: 0 });
+    writeBoltPageHeader(root, 0, { id: 2, flags: leafFlag, count: 0, overflow: 0 });
     return Buffer.concat([...metas, root]);
   }
   const damaged = (b: Buffer): Buffer => patched(b, () => (b[16 + 20] = 1));
@@ -243,25 +243,25 @@ describe('rows', () => {
   const gone = Buffer.from(encodeTombstone(Buffer.from('a')));
   const mark = (key: Buffer): Buffer => Buffer.concat([key, Buffer.from('t')]);
   const good = [
-    { key: revisionKey(2, 0), value: kv('a') },
-    { key: mark(revisionKey(3, 1)), value: gone },
+    { key: encodeRevisionKey(2, 0), value: kv('a') },
+    { key: mark(encodeRevisionKey(3, 1)), value: gone },
   ];
 
-  const sound = { key: revisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
+  const sound = { key: encodeRevisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
   it.each<[string, Entry, string, Entry[]]>([
     ['is no revision', { key: Buffer.alloc(17, 1), value: kv('a') }, 'is no revision', []],
-    ['has a revision of 49 bits', { key: revisionKey(2 ** 48, 0), value: kv('a') }, `revision ${2 ** 48}.0 cannot follow 3.1`, []],
+    ['has a revision of 49 bits', { key: encodeRevisionKey(2 ** 48, 0), value: kv('a') }, `revision ${2 ** 48}.0 cannot follow 3.1`, []],
     [
       'has no place in a transaction',
-      { key: revisionKey(4, 2 ** 32 - 1), value: kv('a') },
+      { key: encodeRevisionKey(4, 2 ** 32 - 1), value: kv('a') },
       `revision 4.${2 ** 32 - 1} cannot follow 3.1`,
       [sound],
     ],
-    ['is no stored key', { key: revisionKey(4, 0), value: 'x' }, 'revision 4.0 is no stored key', [sound]],
-    ['is a tombstone with a value', { key: mark(revisionKey(4, 0)), value: kv('a') }, 'revision 4.0 is no stored key', [sound]],
+    ['is no stored key', { key: encodeRevisionKey(4, 0), value: 'x' }, 'revision 4.0 is no stored key', [sound]],
+    ['is a tombstone with a value', { key: mark(encodeRevisionKey(4, 0)), value: kv('a') }, 'revision 4.0 is no stored key', [sound]],
   ])('one that %s is told and left out', (_name, entry, what, behind) => {
     const file = fileOf([leaf(3, [...good, entry, ...behind])], leaf(2, [bucket('key', 3)]));
-    const read = (onDamage?: (error: BoltError) => void): string[] => {
+    const read = (onDamage?: (error: BoltFormatError) => void): string[] => {
       const rows = new BoltStore(new BoltReader(diskFile(file), { onDamage })).rows();
       const seen: string[] = [];
       for (let row = rows.next(); row !== undefined; row = rows.next()) seen.push(`${row.main}.${row.sub}${row.tombstone ? 't' : ''}`);
@@ -275,7 +275,7 @@ describe('rows', () => {
 
   it('of the first revision that a store has', () => {
     const rowsOf = (main: number, sub: number): unknown => {
-      const file = fileOf([leaf(3, [{ key: revisionKey(main, sub), value: kv('a') }])], leaf(2, [bucket('key', 3)]));
+      const file = fileOf([leaf(3, [{ key: encodeRevisionKey(main, sub), value: kv('a') }])], leaf(2, [bucket('key', 3)]));
       return new BoltStore(new BoltReader(diskFile(file))).rows().next();
     };
     expect(rowsOf(1, 1)).toMatchObject({ main: 1, sub: 1, tombstone: false });

@@ -1,7 +1,7 @@
 // Stores made of plain arrays, and what a bbolt file made of them holds.
 import type { DiskFile } from '../../../../src/base/disk.ts';
 import type { SeededRandom } from '../../../../src/base/random.ts';
-import { bucketNames, type BackendView, type BucketName, type Row } from '../../../../src/store/backend.ts';
+import { bucketNames, type BackendView, type BucketName, type RevisionRow } from '../../../../src/store/backend.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
@@ -19,7 +19,7 @@ export const clock = {
 };
 
 export interface Content {
-  readonly rows: readonly Row[];
+  readonly rows: readonly RevisionRow[];
   readonly entries: Partial<Record<BucketName, readonly [Uint8Array, Uint8Array][]>>;
 }
 
@@ -39,7 +39,7 @@ export class ArrayView implements BackendView {
     return this.content.rows.length;
   }
 
-  rows(): { next(): Row | undefined; close(): void } {
+  rows(): { next(): RevisionRow | undefined; close(): void } {
     let i = 0;
     this.open++;
     return { next: () => this.content.rows[i++], close: () => this.open-- };
@@ -90,7 +90,7 @@ export function diskFile(bytes: Uint8Array, path = '/db'): DiskFile {
 
 export function contentOf(file: DiskFile, bytes?: number): Content {
   const store = new BoltStore(new BoltReader(file, { bytes }));
-  const rows: Row[] = [];
+  const rows: RevisionRow[] = [];
   const scan = store.rows();
   for (let row = scan.next(); row !== undefined; row = scan.next()) rows.push(row);
   const entries: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {};
@@ -119,7 +119,7 @@ export function randomBytes(random: SeededRandom, n: number): Buffer {
 
 /** Rows as a store has them: several writes a revision, deletes of keys that are there, sizes from a few bytes to several pages. */
 export function randomContent(random: SeededRandom, rowCount: number): Content {
-  const rows: Row[] = [];
+  const rows: RevisionRow[] = [];
   const live: Buffer[] = [];
   let main = 1;
   let sub = 0;

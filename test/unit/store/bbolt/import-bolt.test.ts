@@ -1,13 +1,13 @@
 // What goes from a bbolt file into a new store, in which slices, and what the caller is told.
 import { describe, expect, it } from 'vitest';
-import type { BackendBuilder, BucketName, Row } from '../../../../src/store/backend.ts';
+import type { BackendBuilder, BucketName, RevisionRow } from '../../../../src/store/backend.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
-import { ImportCancelled, importBolt, type ImportOptions } from '../../../../src/store/bbolt/import-bolt.ts';
+import { ImportCancelledError, importBolt, type BoltImportOptions } from '../../../../src/store/bbolt/import-bolt.ts';
 
-const rowOf = (main: number, bytes: number): Row => ({ main, sub: main % 2, tombstone: false, value: Buffer.alloc(bytes) });
+const rowOf = (main: number, bytes: number): RevisionRow => ({ main, sub: main % 2, tombstone: false, value: Buffer.alloc(bytes) });
 type Entries = Partial<Record<BucketName, [string, Uint8Array][]>>;
 
-function storeOf(rows: readonly Row[], entries: Entries = {}): StoreContent {
+function storeOf(rows: readonly RevisionRow[], entries: Entries = {}): StoreContent {
   const walk = (bucket: BucketName): [Uint8Array, Uint8Array][] => (entries[bucket] ?? []).map(([k, v]) => [Buffer.from(k), v]);
   let at = 0;
   return { path: '/db', rows: () => ({ next: () => rows[at++], close: () => undefined }), entries: walk, walk };
@@ -18,7 +18,7 @@ class Builder implements BackendBuilder {
   readonly entries: string[] = [];
   finished = false;
 
-  addRow(row: Row): void {
+  addRow(row: RevisionRow): void {
     this.rows.push(row.main);
   }
   addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
@@ -31,7 +31,7 @@ class Builder implements BackendBuilder {
 }
 
 /** Each look at the clock takes some time; what is deferred runs in the next turn. */
-function slowClock(lookMs: number): ImportOptions['clock'] & { turns: number } {
+function slowClock(lookMs: number): BoltImportOptions['clock'] & { turns: number } {
   let now = 0;
   return {
     turns: 0,
@@ -57,7 +57,7 @@ describe('an import', () => {
   it('replaces entries or leaves them out', async () => {
     const builder = new Builder();
     const entries: Entries = { cluster: ['a', 'b', 'c'].map((key) => [key, Buffer.from(key)]) };
-    const entry: ImportOptions['entry'] = (bucket, key, value) =>
+    const entry: BoltImportOptions['entry'] = (bucket, key, value) =>
       key[0] === 98 ? undefined : Buffer.from(`${bucket} ${value.toString()}`);
     await importBolt(storeOf([], entries), builder, { clock: slowClock(0.1), entry });
     expect(builder.entries).toEqual(['cluster a=cluster a', 'cluster c=cluster c']);
@@ -89,7 +89,7 @@ describe('an import', () => {
     let looks = 0;
     const rows = Array.from({ length: 1000 }, (_, i) => rowOf(i + 2, 0));
     const work = importBolt(storeOf(rows), builder, { clock: slowClock(5), cancelled: () => ++looks === 3 });
-    await expect(work).rejects.toThrow(ImportCancelled);
+    await expect(work).rejects.toThrow(ImportCancelledError);
     expect(builder.rows).toHaveLength(3 * 32);
   });
 

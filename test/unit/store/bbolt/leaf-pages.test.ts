@@ -1,17 +1,17 @@
 // Leaves of small rows lie on one page each, whatever the lengths: the header of each element counts.
 import { expect, it } from 'vitest';
-import { pageBytes } from '../../../../src/store/bbolt/format.ts';
-import { TreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
+import { boltPageBytes } from '../../../../src/store/bbolt/format.ts';
+import { BoltTreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
 
 it.each([true, false])('no leaf of small rows takes a run of pages (copied: %s)', (copying) => {
   const key = Buffer.alloc(17);
   const value = Buffer.alloc(400);
   for (let valueBytes = 1; valueBytes <= value.length; valueBytes++) {
     const runs: number[] = [];
-    const writer = new TreeWriter(
+    const writer = new BoltTreeWriter(
       {
         take: (pages) => runs.push(pages),
-        memory: (pages) => (copying ? Buffer.alloc(pages * pageBytes) : undefined),
+        memory: (pages) => (copying ? Buffer.alloc(pages * boltPageBytes) : undefined),
       },
       { copying },
     );
@@ -26,7 +26,7 @@ it.each([true, false])('no leaf of small rows takes a run of pages (copied: %s)'
 
 it('small rows use up the last page of a large one', () => {
   const runs: number[] = [];
-  const writer = new TreeWriter({ take: (pages) => runs.push(pages), memory: () => undefined }, { copying: false });
+  const writer = new BoltTreeWriter({ take: (pages) => runs.push(pages), memory: () => undefined }, { copying: false });
   // Headers and the large row take 5,048 bytes, each of the others 116: 27 of them fit into the rest.
   writer.count(16, 5000);
   for (let i = 0; i < 28; i++) writer.count(16, 84);

@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
-import { bucketNames, CorruptError, type BucketName, type Row } from '../../../../src/store/backend.ts';
+import { bucketNames, StoreCorruptError, type BucketName, type RevisionRow } from '../../../../src/store/backend.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { below, contentOf, diskFile, plain, randomBytes, type Content } from './harness.ts';
@@ -15,9 +15,9 @@ class Life {
   readonly backend: LogBackend;
   readonly #random: SeededRandom;
   #main = 1;
-  readonly #rows = new Map<string, Row>();
+  readonly #rows = new Map<string, RevisionRow>();
   /** Versions of each key, oldest first. */
-  readonly #versions = new Map<string, Row[]>();
+  readonly #versions = new Map<string, RevisionRow[]>();
   readonly #buckets = new Map<BucketName, Map<string, [Uint8Array, Uint8Array]>>();
   #index = 0;
 
@@ -46,7 +46,7 @@ class Life {
     const tombstone = versions.length > 0 && versions.at(-1)?.tombstone === false && below(random, 5) === 0;
     const size = below(random, 30) === 0 ? 9000 : below(random, 400);
     const value = tombstone ? encodeTombstone(key) : encodeKeyValue(key, main, main, 1, randomBytes(random, size), 0n);
-    const row: Row = { main, sub, tombstone, value };
+    const row: RevisionRow = { main, sub, tombstone, value };
     this.backend.append({ main, sub, tombstone, key, kv: value, lease: 0n });
     versions.push(row);
     this.#versions.set(name, versions);
@@ -59,7 +59,7 @@ class Life {
     const name = names[below(this.#random, names.length)];
     const versions = this.#versions.get(name ?? '');
     if (name === undefined || versions === undefined || versions.length < 2) return;
-    const [oldest] = versions.splice(0, 1) as [Row];
+    const [oldest] = versions.splice(0, 1) as [RevisionRow];
     this.backend.kill(Buffer.from(name), oldest);
     this.#rows.delete(`${oldest.main}.${oldest.sub}`);
   }
@@ -198,7 +198,7 @@ describe('a snapshot of a store in use', () => {
       };
       flip();
       const got = await made();
-      if (got instanceof Error) expect(got).toBeInstanceOf(CorruptError);
+      if (got instanceof Error) expect(got).toBeInstanceOf(StoreCorruptError);
       else expect(got.equals(sound), `round ${String(i)}`).toBe(true);
       if (got instanceof Error) refused++;
       flip();

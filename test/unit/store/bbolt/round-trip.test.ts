@@ -4,14 +4,14 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { encodeKeyValue } from '../../../../src/server/mvcc/key-value.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltSnapshot, SnapshotClosedError } from '../../../../src/store/bbolt/bolt-snapshot.ts';
-import { elementBytes, fnv1a64, pageBytes, PageFlag, pageHeaderBytes, readU64 } from '../../../../src/store/bbolt/format.ts';
+import { boltElementHeaderBytes, fnv1a64, boltPageBytes, BoltPageFlag, boltPageHeaderBytes, readU64 } from '../../../../src/store/bbolt/format.ts';
 import { ArrayView, clock, contentOf, diskFile, fileOf, plain, randomContent, type Content } from './harness.ts';
 
 function pagesOf(file: Buffer): { id: number; flags: number; count: number; overflow: number; bytes: Buffer }[] {
   const pages = [];
-  for (let at = 2 * pageBytes; at < file.length;) {
+  for (let at = 2 * boltPageBytes; at < file.length;) {
     const overflow = file.readUInt32LE(at + 12);
-    const end = at + (1 + overflow) * pageBytes;
+    const end = at + (1 + overflow) * boltPageBytes;
     pages.push({
       id: readU64(file, at),
       flags: file.readUInt16LE(at + 8),
@@ -29,7 +29,7 @@ describe('a bbolt file', () => {
     for (let seed = 1; seed <= (n < 500 ? 5 : 2); seed++) {
       const content = randomContent(new SeededRandom(seed * 1000 + n), n);
       const file = await fileOf(content);
-      expect(file.length % pageBytes).toBe(0);
+      expect(file.length % boltPageBytes).toBe(0);
       expect(plain(contentOf(diskFile(file)))).toEqual(plain(content));
       expect((await fileOf(content)).equals(file)).toBe(true);
     }
@@ -52,11 +52,11 @@ describe('a bbolt file', () => {
       for (const p of pages) {
         expect(p.id).toBe(id);
         id += 1 + p.overflow;
-        if (p.flags === PageFlag.branch) expect(p.count).toBeGreaterThanOrEqual(2);
-        else expect(p.flags).toBe(PageFlag.leaf);
+        if (p.flags === BoltPageFlag.branch) expect(p.count).toBeGreaterThanOrEqual(2);
+        else expect(p.flags).toBe(BoltPageFlag.leaf);
       }
-      const used = rows * (elementBytes + 17 + 120);
-      expect(file.length).toBeLessThan(used * 1.08 + 8 * pageBytes);
+      const used = rows * (boltElementHeaderBytes + 17 + 120);
+      expect(file.length).toBeLessThan(used * 1.08 + 8 * boltPageBytes);
     }
   });
 
@@ -73,7 +73,7 @@ describe('a bbolt file', () => {
       const content = { rows: rows.slice(0, n), entries: {} };
       const file = await fileOf(content);
       expect(contentOf(diskFile(file)).rows.length).toBe(n);
-      for (const p of pagesOf(file)) if (p.flags === PageFlag.branch) expect(p.count).toBeGreaterThanOrEqual(2);
+      for (const p of pagesOf(file)) if (p.flags === BoltPageFlag.branch) expect(p.count).toBeGreaterThanOrEqual(2);
     }
   });
 
@@ -81,10 +81,10 @@ describe('a bbolt file', () => {
     const content = randomContent(new SeededRandom(5), 200);
     const file = await fileOf(content);
     for (const p of pagesOf(file)) {
-      let end = pageHeaderBytes + elementBytes * p.count;
+      let end = boltPageHeaderBytes + boltElementHeaderBytes * p.count;
       for (let i = 0; i < p.count; i++) {
-        const at = pageHeaderBytes + elementBytes * i;
-        const leaf = p.flags === PageFlag.leaf;
+        const at = boltPageHeaderBytes + boltElementHeaderBytes * i;
+        const leaf = p.flags === BoltPageFlag.leaf;
         const start = at + p.bytes.readUInt32LE(at + (leaf ? 4 : 0));
         end = Math.max(end, start + p.bytes.readUInt32LE(at + (leaf ? 8 : 4)) + (leaf ? p.bytes.readUInt32LE(at + 12) : 0));
       }
@@ -97,7 +97,7 @@ describe('a bbolt file', () => {
     const file = await fileOf(content);
     for (const broken of [0, 1]) {
       const damaged = Buffer.from(file);
-      damaged[broken * pageBytes + 40] = (damaged[broken * pageBytes + 40] as number) ^ 1;
+      damaged[broken * boltPageBytes + 40] = (damaged[broken * boltPageBytes + 40] as number) ^ 1;
       expect(plain(contentOf(diskFile(damaged)))).toEqual(plain(content));
     }
     expect(new BoltReader(diskFile(file)).meta.txid).toBe(2n);

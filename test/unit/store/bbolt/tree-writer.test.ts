@@ -1,7 +1,7 @@
 // Pages that are exactly full, and one byte more: of leaves, of branches, and of buckets that lie inside their parent.
 import { expect, it } from 'vitest';
-import { pageBytes, PageFlag } from '../../../../src/store/bbolt/format.ts';
-import { type BucketRoot, TreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
+import { boltPageBytes, BoltPageFlag } from '../../../../src/store/bbolt/format.ts';
+import { type BoltBucketRoot, BoltTreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
 
 interface Run {
   readonly kind: 'leaf' | 'branch';
@@ -10,18 +10,18 @@ interface Run {
 }
 
 /** The runs of pages of a tree with these entries, in their order: lengths of key and value. */
-function treeOf(entries: readonly (readonly [key: number, value: number])[], inline = false): { runs: Run[]; root: BucketRoot } {
+function treeOf(entries: readonly (readonly [key: number, value: number])[], inline = false): { runs: Run[]; root: BoltBucketRoot } {
   const written: Buffer[] = [];
   const counted: number[] = [];
   let next = 2;
-  const copying = new TreeWriter(
+  const copying = new BoltTreeWriter(
     {
       take: (pages) => ((next += pages), next - pages),
-      memory: (pages) => (written.push(Buffer.alloc(pages * pageBytes)), written.at(-1)),
+      memory: (pages) => (written.push(Buffer.alloc(pages * boltPageBytes)), written.at(-1)),
     },
     { copying: true },
   );
-  const counting = new TreeWriter({ take: (pages) => counted.push(pages), memory: () => undefined }, { copying: false });
+  const counting = new BoltTreeWriter({ take: (pages) => counted.push(pages), memory: () => undefined }, { copying: false });
   for (const [i, [keyBytes, valueBytes]] of entries.entries()) {
     const key = Buffer.alloc(keyBytes);
     key.writeUInt32BE(i);
@@ -31,8 +31,8 @@ function treeOf(entries: readonly (readonly [key: number, value: number])[], inl
   const root = copying.finish(inline);
   counting.finish(inline);
   const runs = written.map((b): Run => {
-    expect(b.readUInt32LE(12)).toBe(b.length / pageBytes - 1);
-    return { kind: b.readUInt16LE(8) === PageFlag.leaf ? 'leaf' : 'branch', count: b.readUInt16LE(10), pages: b.length / pageBytes };
+    expect(b.readUInt32LE(12)).toBe(b.length / boltPageBytes - 1);
+    return { kind: b.readUInt16LE(8) === BoltPageFlag.leaf ? 'leaf' : 'branch', count: b.readUInt16LE(10), pages: b.length / boltPageBytes };
   });
   // Both readings of a store must give the same file.
   expect(counted).toEqual(runs.map((run) => run.pages));

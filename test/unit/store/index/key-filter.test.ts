@@ -1,30 +1,30 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { type FilterState, hashKey, KeyFilter } from '../../../../src/store/index/key-filter.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
+import { type BloomFilterState, murmurHashKey, KeyBloomFilter } from '../../../../src/store/index/key-filter.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 
 /** The filters of these tests are not small beside the default size. */
-const makeStore = (cacheBytes = 1 << 18): PageStore =>
-  PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes });
+const makeStore = (cacheBytes = 1 << 18): IndexPageStore =>
+  IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes });
 /** Keys in the order of their numbers. */
 const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace/${String(i).padStart(6, '0')}`);
-const has = (filter: KeyFilter, key: Buffer): boolean => filter.has(key, hashKey(key));
+const has = (filter: KeyBloomFilter, key: Buffer): boolean => filter.has(key, murmurHashKey(key));
 const count = (n: number, test: (i: number) => boolean): number => Array.from({ length: n }, (_, i) => i).filter(test).length;
 
 /** Adds keys in their order, as a merge does. */
-function fill(filter: KeyFilter, keys: readonly Buffer[]): void {
+function fill(filter: KeyBloomFilter, keys: readonly Buffer[]): void {
   for (const [i, key] of keys.entries()) {
     if (filter.isFull) filter.divide(keys[i - 1] as Buffer, key);
-    filter.add(hashKey(key));
+    filter.add(murmurHashKey(key));
   }
 }
 
 // Stored filters rely on it.
 it('keys are hashed by MurmurHash3', () => {
   const known = { '': 0, a: 0x3c2569b2, hello: 0x248bfa47, 'hello, world': 0x149bbb7f };
-  for (const [text, hash] of Object.entries(known)) expect(hashKey(Buffer.from(text))).toBe(hash);
-  expect(hashKey(Buffer.from('..hello..'), 2, 7)).toBe(known.hello);
+  for (const [text, hash] of Object.entries(known)) expect(murmurHashKey(Buffer.from(text))).toBe(hash);
+  expect(murmurHashKey(Buffer.from('..hello..'), 2, 7)).toBe(known.hello);
 });
 
 describe('a filter', () => {
@@ -36,11 +36,11 @@ describe('a filter', () => {
     [2700, 9],
   ])('with at most %d keys in a part knows each of its keys, and few others', (partKeys, parts) => {
     const store = makeStore();
-    const filter = KeyFilter.create(store, keys.length, partKeys);
+    const filter = KeyBloomFilter.create(store, keys.length, partKeys);
     expect(store.livePages).toBe(0);
     expect(has(filter, keyOf(0))).toBe(false);
     fill(filter, keys);
-    const again = new KeyFilter(store, JSON.parse(JSON.stringify(filter.state)) as FilterState);
+    const again = new KeyBloomFilter(store, JSON.parse(JSON.stringify(filter.state)) as BloomFilterState);
     expect(keys.every((key) => has(again, key))).toBe(true);
     expect(count(keys.length, (i) => has(again, keyOf(2 * i + 1)))).toBeLessThan(keys.length / 150);
     expect([again.keys, again.state.bounds.length + 1, store.livePages]).toEqual([keys.length, parts, 9]);
@@ -49,20 +49,20 @@ describe('a filter', () => {
   });
 
   it('that is small beside the cache takes more room, and errs less often', () => {
-    const filter = KeyFilter.create(makeStore(1 << 20), keys.length);
+    const filter = KeyBloomFilter.create(makeStore(1 << 20), keys.length);
     fill(filter, keys);
     expect(count(keys.length, (i) => has(filter, keyOf(2 * i + 1)))).toBeLessThan(keys.length / 1500);
   });
 
   it('with too many keys still knows them all', () => {
-    const filter = KeyFilter.create(makeStore(), 1);
-    for (const key of keys) filter.add(hashKey(key));
+    const filter = KeyBloomFilter.create(makeStore(), 1);
+    for (const key of keys) filter.add(murmurHashKey(key));
     expect(keys.every((key) => has(filter, key))).toBe(true);
   });
 
   it('frees the parts before a key, and still knows the keys from there on', () => {
     const store = makeStore();
-    const filter = KeyFilter.create(store, keys.length, 2400);
+    const filter = KeyBloomFilter.create(store, keys.length, 2400);
     fill(filter, keys);
     for (let from = 0; from < keys.length; from += 1200) {
       filter.freeBefore(keys[from] as Buffer);
@@ -77,10 +77,10 @@ describe('a filter', () => {
     const tail = (): string => Array.from({ length: random.u32() % 5 }, () => '\0a\xff'[random.u32() % 3]).join('');
     const names = new Set(Array.from({ length: 2000 }, () => `${stems[random.u32() % stems.length]}${tail()}`));
     const odd = [...names].sort().map((name) => Buffer.from(name, 'latin1'));
-    const filter = KeyFilter.create(makeStore(), 1);
+    const filter = KeyBloomFilter.create(makeStore(), 1);
     for (const [i, key] of odd.entries()) {
       if (i > 0 && random.u32() % 4 === 0) filter.divide(odd[i - 1] as Buffer, key);
-      filter.add(hashKey(key));
+      filter.add(murmurHashKey(key));
     }
     expect(filter.state.bounds.length).toBeGreaterThan(30);
     expect(odd.filter((key) => !has(filter, key))).toEqual([]);

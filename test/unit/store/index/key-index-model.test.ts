@@ -4,12 +4,12 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type BucketName, bucketNames } from '../../../../src/store/backend.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 
 /** `runBytes`: the key tree is divided when it has this size. */
-function makeIndex(runBytes?: number): { index: KeyIndex; store: PageStore } {
-  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 4 << 20 });
+function makeIndex(runBytes?: number): { index: KeyIndex; store: IndexPageStore } {
+  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 4 << 20 });
   return { index: new KeyIndex(store, { keys: 0, leases: 0, buckets: 0 }, runBytes), store };
 }
 const none = Buffer.alloc(0);

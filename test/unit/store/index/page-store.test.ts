@@ -2,32 +2,32 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { IndexPageError, pageBytes, pageType } from '../../../../src/store/index/page-format.ts';
-import type { PageTable } from '../../../../src/store/index/page-store.ts';
-import { PageStore, frameBase, frameChunk } from '../../../../src/store/index/page-store.ts';
+import { IndexPageError, indexPageBytes, indexPageType } from '../../../../src/store/index/page-format.ts';
+import type { IndexPageTable } from '../../../../src/store/index/page-store.ts';
+import { IndexPageStore, cacheFrameOffset, cacheFrameChunk } from '../../../../src/store/index/page-store.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
 const path = '/index.pages';
 const makeDisk = (): MemoryDisk => new MemoryDisk({ defer: (fn) => fn() });
 
-function fill(store: PageStore, id: number, byte: number): void {
+function fill(store: IndexPageStore, id: number, byte: number): void {
   const f = store.touch(id);
-  (store.chunks[frameChunk(f)] as Buffer).fill(byte, frameBase(f) + 16, frameBase(f) + pageBytes);
+  (store.chunks[cacheFrameChunk(f)] as Buffer).fill(byte, cacheFrameOffset(f) + 16, cacheFrameOffset(f) + indexPageBytes);
 }
-function byteOf(store: PageStore, id: number): number {
+function byteOf(store: IndexPageStore, id: number): number {
   store.beginOp();
   const f = store.fetch(id);
-  return (store.chunks[frameChunk(f)] as Buffer)[frameBase(f) + 100] as number;
+  return (store.chunks[cacheFrameChunk(f)] as Buffer)[cacheFrameOffset(f) + 100] as number;
 }
 /** Writes what there is so far to the file. */
-function drain(store: PageStore): void {
+function drain(store: IndexPageStore): void {
   const { ops, buffers } = store.takeCheckpointOps();
   for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
   store.giveBack(buffers);
 }
 
 /** Writes a whole checkpoint. */
-function checkpoint(store: PageStore): PageTable {
+function checkpoint(store: IndexPageStore): IndexPageTable {
   store.beginOp();
   store.beginCheckpoint();
   while (store.stepCheckpoint(100)) drain(store);
@@ -38,21 +38,21 @@ function checkpoint(store: PageStore): PageTable {
   return table;
 }
 /** Makes pages that hold what their number says. */
-function addPages(store: PageStore, count: number): number[] {
+function addPages(store: IndexPageStore, count: number): number[] {
   return Array.from({ length: count }, () => {
     store.beginOp();
-    const id = store.allocate(pageType.overflow);
+    const id = store.allocate(indexPageType.overflow);
     fill(store, id, id & 255);
     return id;
   });
 }
-function expectPages(store: PageStore, ids: readonly number[]): void {
+function expectPages(store: IndexPageStore, ids: readonly number[]): void {
   for (const id of ids) if (byteOf(store, id) !== (id & 255)) throw new Error(`page ${id} holds something else`);
 }
 
 describe('page store', () => {
   it('new pages are neighbours in the file, in the order of their allocation', () => {
-    const store = PageStore.create({ disk: makeDisk(), path, cacheBytes: 200 * pageBytes });
+    const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 200 * indexPageBytes });
     const old = addPages(store, 100);
     checkpoint(store);
     for (const [i, id] of old.entries())
@@ -66,17 +66,17 @@ describe('page store', () => {
   it('a checkpoint shows one moment, while pages change, go and come', () => {
     const random = new SeededRandom(7);
     const disk = makeDisk();
-    const cacheBytes = 80 * pageBytes;
-    let store = PageStore.create({ disk, path, cacheBytes });
+    const cacheBytes = 80 * indexPageBytes;
+    let store = IndexPageStore.create({ disk, path, cacheBytes });
     let now = new Map<number, number>();
-    let table: PageTable | undefined;
+    let table: IndexPageTable | undefined;
     for (let round = 0; round < 60; round++) {
       const change = (): void => {
         store.beginOp();
         const ids = [...now.keys()];
         const dice = random.u32() % 10;
         if (ids.length < 20 || dice < 3) {
-          const id = store.allocate(pageType.overflow);
+          const id = store.allocate(indexPageType.overflow);
           now.set(id, random.u32() & 255);
           fill(store, id, now.get(id) as number);
         } else {
@@ -106,7 +106,7 @@ describe('page store', () => {
       if (random.u32() % 3 === 0) {
         // Opened from the checkpoint: what came after is gone.
         store.close();
-        store = PageStore.open({ disk, path, cacheBytes, table });
+        store = IndexPageStore.open({ disk, path, cacheBytes, table });
         now = then;
         store.verify();
         for (const [id, byte] of now) expect(byteOf(store, id)).toBe(byte);
@@ -117,10 +117,10 @@ describe('page store', () => {
 
   it('keeps to its cache when nothing is dirty', () => {
     const disk = makeDisk();
-    const store = PageStore.create({ disk, path, cacheBytes: 64 * pageBytes });
+    const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     for (let i = 0; i < 5000; i++) {
       store.beginOp();
-      fill(store, store.allocate(pageType.overflow), i & 255);
+      fill(store, store.allocate(indexPageType.overflow), i & 255);
     }
     expect(store.frames).toBeLessThanOrEqual(64);
     for (let id = 1; id <= 5000; id++) expect(byteOf(store, id)).toBe((id - 1) & 255);
@@ -129,10 +129,10 @@ describe('page store', () => {
 
   it('what a checkpoint has copied stays until it can be read from the file, and no longer', () => {
     const disk = makeDisk();
-    const store = PageStore.create({ disk, path, cacheBytes: 64 * pageBytes });
+    const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     const add = (n: number): void => {
       store.beginOp();
-      fill(store, store.allocate(pageType.overflow), n & 255);
+      fill(store, store.allocate(indexPageType.overflow), n & 255);
     };
     const check = (count: number): void => {
       for (let id = 1; id <= count; id++) expect(byteOf(store, id)).toBe((id - 1) & 255);
@@ -147,7 +147,7 @@ describe('page store', () => {
     expect(before).toBe(100);
     store.beginCheckpoint();
     while (store.stepCheckpoint(10));
-    expect(store.excessBytes).toBe(36 * pageBytes);
+    expect(store.excessBytes).toBe(36 * indexPageBytes);
     check(600);
     const during = store.frames;
     drain(store);
@@ -164,14 +164,14 @@ describe('page store', () => {
 
   it('a checkpoint that the disk does not keep up with takes little memory for good', () => {
     const disk = makeDisk();
-    const cacheBytes = 4096 * pageBytes;
-    const store = PageStore.create({ disk, path, cacheBytes });
+    const cacheBytes = 4096 * indexPageBytes;
+    const store = IndexPageStore.create({ disk, path, cacheBytes });
     const pages = 3500;
     for (let id = 1; id <= pages; id++) {
       store.beginOp();
-      fill(store, store.allocate(pageType.overflow), id & 255);
+      fill(store, store.allocate(indexPageType.overflow), id & 255);
     }
-    let table: PageTable | undefined;
+    let table: IndexPageTable | undefined;
     let before: readonly Buffer[] = [];
     for (let round = 0; round < 3; round++) {
       store.beginCheckpoint();
@@ -191,19 +191,19 @@ describe('page store', () => {
       store.endCheckpoint();
       store.verify();
     }
-    const opened = PageStore.open({ disk, path, cacheBytes, table: table as PageTable });
+    const opened = IndexPageStore.open({ disk, path, cacheBytes, table: table as IndexPageTable });
     for (let id = 1; id <= pages; id++) expect(byteOf(opened, id)).toBe((id + 2) & 255);
   });
 
   it('memory is given up for all pages but changed ones, and not while a checkpoint runs', () => {
-    const store = PageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * pageBytes });
+    const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * indexPageBytes });
     const ids = addPages(store, 700);
     expect([store.release(), store.frames, store.dirtyPages]).toEqual([0, 700, 700]);
     checkpoint(store);
     const changed = ids.filter((id) => id % 100 === 0);
     store.beginOp();
     for (const id of changed) fill(store, id, 1);
-    expect([store.release(), store.frames, store.dirtyPages]).toEqual([2 * 256 * pageBytes, 7, 7]);
+    expect([store.release(), store.frames, store.dirtyPages]).toEqual([2 * 256 * indexPageBytes, 7, 7]);
     store.verify();
     expect(changed.map((id) => byteOf(store, id))).toEqual(changed.map(() => 1));
     expectPages(
@@ -217,26 +217,26 @@ describe('page store', () => {
     while (store.stepCheckpoint(100)) drain(store);
     drain(store);
     store.endCheckpoint();
-    expect(store.release()).toBe(3 * 256 * pageBytes);
+    expect(store.release()).toBe(3 * 256 * indexPageBytes);
     store.verify();
     expectPages(store, ids);
   });
 
   it('each flipped bit of a page is noticed', () => {
     const disk = makeDisk();
-    const store = PageStore.create({ disk, path, cacheBytes: 64 * pageBytes });
+    const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     store.beginOp();
-    fill(store, store.allocate(pageType.overflow), 0x5a);
+    fill(store, store.allocate(indexPageType.overflow), 0x5a);
     store.beginCheckpoint();
     while (store.stepCheckpoint(10));
     drain(store);
     const table = store.checkpointTable();
     store.endCheckpoint();
     const file = store.file;
-    const bytes = Buffer.alloc(pageBytes);
+    const bytes = Buffer.alloc(indexPageBytes);
     file.read(bytes, 0);
-    const reader = PageStore.open({ disk, path, cacheBytes: 64 * pageBytes, table });
-    for (let bit = 0; bit < pageBytes * 8; bit++) {
+    const reader = IndexPageStore.open({ disk, path, cacheBytes: 64 * indexPageBytes, table });
+    for (let bit = 0; bit < indexPageBytes * 8; bit++) {
       bytes[bit >> 3] = (bytes[bit >> 3] as number) ^ (1 << (bit & 7));
       file.write(bytes, 0);
       bytes[bit >> 3] = (bytes[bit >> 3] as number) ^ (1 << (bit & 7));
@@ -249,23 +249,23 @@ describe('page store', () => {
       if (!noticed) throw new Error(`bit ${bit} was not noticed`);
     }
     file.write(bytes, 0);
-    const opened = PageStore.open({ disk, path, cacheBytes: 64 * pageBytes, table });
+    const opened = IndexPageStore.open({ disk, path, cacheBytes: 64 * indexPageBytes, table });
     expect(byteOf(opened, 1)).toBe(0x5a);
   });
 
   it('checkpoints that are given up leave the former ones whole, and the next one has it all', () => {
     const random = new SeededRandom(12);
     const disk = makeDisk();
-    const cacheBytes = 80 * pageBytes;
-    const store = PageStore.create({ disk, path, cacheBytes });
+    const cacheBytes = 80 * indexPageBytes;
+    const store = IndexPageStore.create({ disk, path, cacheBytes });
     const now = new Map<number, number>();
     /** Checkpoints that a start may find. */
-    let valid: { table: PageTable; then: Map<number, number> }[] = [];
+    let valid: { table: IndexPageTable; then: Map<number, number> }[] = [];
     const change = (): void => {
       store.beginOp();
       const ids = [...now.keys()];
       const dice = random.u32() % 10;
-      const id = ids.length < 100 || dice < 2 ? store.allocate(pageType.overflow) : (ids[random.u32() % ids.length] as number);
+      const id = ids.length < 100 || dice < 2 ? store.allocate(indexPageType.overflow) : (ids[random.u32() % ids.length] as number);
       if (dice > 7 && now.delete(id)) return store.free(id);
       now.set(id, random.u32() & 255);
       fill(store, id, now.get(id) as number);
@@ -296,7 +296,7 @@ describe('page store', () => {
       store.verify();
       for (const [id, byte] of now) if (byteOf(store, id) !== byte) throw new Error(`page ${id} after ${end}`);
       for (const v of valid) {
-        const opened = PageStore.open({ disk, path, cacheBytes, table: v.table });
+        const opened = IndexPageStore.open({ disk, path, cacheBytes, table: v.table });
         opened.verify();
         for (const [id, byte] of v.then) if (byteOf(opened, id) !== byte) throw new Error(`page ${id} of a checkpoint, after ${end}`);
         opened.close();
@@ -306,10 +306,10 @@ describe('page store', () => {
 
   it('a file that is mostly free becomes short again, a little at a time', () => {
     const disk = makeDisk();
-    const store = PageStore.create({ disk, path, cacheBytes: 4096 * pageBytes });
+    const store = IndexPageStore.create({ disk, path, cacheBytes: 4096 * indexPageBytes });
     const ids = addPages(store, 3000);
     checkpoint(store);
-    expect(store.fileBytes).toBe(3000 * pageBytes);
+    expect(store.fileBytes).toBe(3000 * indexPageBytes);
     expect(store.takeTruncation()).toBeUndefined();
     const kept = ids.filter((id) => id % 10 === 0);
     for (const id of ids) if (id % 10 !== 0) store.free(id);
@@ -321,7 +321,7 @@ describe('page store', () => {
       store.beginCheckpoint();
       while (store.stepCheckpoint(1000));
       const { ops, bytes, buffers } = store.takeCheckpointOps();
-      moved.push(bytes / pageBytes);
+      moved.push(bytes / indexPageBytes);
       for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
       store.giveBack(buffers);
       table = store.checkpointTable();
@@ -330,42 +330,42 @@ describe('page store', () => {
     // No more than 256 pages at once, and none that lies well.
     expect(Math.max(...moved)).toBeLessThanOrEqual(256);
     expect(moved.at(-1)).toBe(0);
-    expect(store.fileBytes).toBeLessThan(2.2 * kept.length * pageBytes);
+    expect(store.fileBytes).toBeLessThan(2.2 * kept.length * indexPageBytes);
     const cut = store.takeTruncation();
     expect(cut?.bytes).toBe(store.fileBytes);
     cut?.file.truncate(cut.bytes);
     expect(store.takeTruncation()).toBeUndefined();
     expectPages(store, kept);
-    const opened = PageStore.open({ disk, path, cacheBytes: 64 * pageBytes, table });
+    const opened = IndexPageStore.open({ disk, path, cacheBytes: 64 * indexPageBytes, table });
     expectPages(opened, kept);
     expect([opened.livePages, opened.fileBytes]).toEqual([kept.length, store.fileBytes]);
   });
 
   it('numbers and memory of pages that went are used again', () => {
-    const store = PageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * pageBytes });
+    const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * indexPageBytes });
     const ids = addPages(store, 500);
     const { frames, pageCount } = store;
     for (const id of ids.slice(100)) store.free(id);
     expect([store.livePages, store.dirtyPages]).toEqual([100, 100]);
     store.beginOp();
-    const leaf = store.allocate(pageType.leaf);
+    const leaf = store.allocate(indexPageType.leaf);
     const f = store.fetch(leaf);
-    const page = (store.chunks[frameChunk(f)] as Buffer).subarray(frameBase(f), frameBase(f) + pageBytes);
+    const page = (store.chunks[cacheFrameChunk(f)] as Buffer).subarray(cacheFrameOffset(f), cacheFrameOffset(f) + indexPageBytes);
     // Its number, its type, and where its cells begin; nothing of the page before.
-    expect([page.readUInt32LE(0), page[4], page.readUInt16LE(8)]).toEqual([leaf, pageType.leaf, pageBytes]);
+    expect([page.readUInt32LE(0), page[4], page.readUInt16LE(8)]).toEqual([leaf, indexPageType.leaf, indexPageBytes]);
     expect(page.subarray(10).every((b) => b === 0)).toBe(true);
     addPages(store, 399);
     expect([store.frames, store.pageCount, store.livePages]).toEqual([frames, pageCount, 500]);
   });
 
   it('gives back what changes took beyond its limit, once they are written', () => {
-    const store = PageStore.create({ disk: makeDisk(), path, cacheBytes: 64 * pageBytes });
+    const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 64 * indexPageBytes });
     expect(store.dirtyPagesMax).toBe(56);
     const ids = addPages(store, 10);
     checkpoint(store);
     ids.push(...addPages(store, 900));
     expect(store.frames).toBeGreaterThanOrEqual(900);
-    expect([store.dirtyPages, store.excessBytes]).toEqual([900, (900 - 64) * pageBytes]);
+    expect([store.dirtyPages, store.excessBytes]).toEqual([900, (900 - 64) * indexPageBytes]);
     checkpoint(store);
     expect([store.dirtyPages, store.excessBytes]).toEqual([0, 0]);
     expect(store.frames).toBe(256);
@@ -376,23 +376,23 @@ describe('page store', () => {
   });
 
   it('writes pages that lie behind one another at once', () => {
-    const store = PageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * pageBytes });
+    const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * indexPageBytes });
     addPages(store, 300);
     store.beginCheckpoint();
     while (store.stepCheckpoint(300));
     const { ops, bytes, buffers } = store.takeCheckpointOps();
-    expect(ops.map((op) => op.kind === 'write' && [op.position / pageBytes, op.bytes.length / pageBytes])).toEqual([
+    expect(ops.map((op) => op.kind === 'write' && [op.position / indexPageBytes, op.bytes.length / indexPageBytes])).toEqual([
       [0, 128],
       [128, 128],
       [256, 44],
     ]);
-    expect([bytes, buffers.length]).toEqual([300 * pageBytes, 3]);
+    expect([bytes, buffers.length]).toEqual([300 * indexPageBytes, 3]);
     expect(store.takeCheckpointOps()).toEqual({ ops: [], bytes: 0, buffers: [] });
   });
 
   it('goes on in memory when the disk takes no page to make room', () => {
     const disk = new FaultyDisk({ defer: (fn) => fn() });
-    const store = PageStore.create({ disk, path, cacheBytes: 64 * pageBytes });
+    const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     const ids = addPages(store, 200);
     disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined);
     ids.push(...addPages(store, 300));
@@ -401,15 +401,15 @@ describe('page store', () => {
     store.verify();
     disk.fault = () => undefined;
     const table = checkpoint(store);
-    expectPages(PageStore.open({ disk, path, cacheBytes: 64 * pageBytes, table }), ids);
+    expectPages(IndexPageStore.open({ disk, path, cacheBytes: 64 * indexPageBytes, table }), ids);
   });
 
   it('keeps a page that is read again before as many others are read once as the cache holds', () => {
     const disk = new FaultyDisk({ defer: (fn) => fn() });
-    const cacheBytes = 64 * pageBytes;
-    const made = PageStore.create({ disk, path, cacheBytes });
+    const cacheBytes = 64 * indexPageBytes;
+    const made = IndexPageStore.create({ disk, path, cacheBytes });
     const ids = addPages(made, 1000);
-    const store = PageStore.open({ disk, path, cacheBytes, table: checkpoint(made) });
+    const store = IndexPageStore.open({ disk, path, cacheBytes, table: checkpoint(made) });
     let reads = 0;
     disk.fault = (op) => void (reads += op === 'read' ? 1 : 0);
     for (const [i, id] of ids.entries()) {
@@ -424,27 +424,27 @@ describe('page store', () => {
 
   it('says what is wrong with a page or with the table, and loses no memory by it', () => {
     const disk = new FaultyDisk({ defer: (fn) => fn() });
-    const cacheBytes = 64 * pageBytes;
-    const made = PageStore.create({ disk, path, cacheBytes });
+    const cacheBytes = 64 * indexPageBytes;
+    const made = IndexPageStore.create({ disk, path, cacheBytes });
     addPages(made, 3);
     made.free(2);
     const table = checkpoint(made);
-    const store = PageStore.open({ disk, path, cacheBytes, table });
+    const store = IndexPageStore.open({ disk, path, cacheBytes, table });
     for (const id of [0, 2, 4, 5000]) expect(() => store.fetch(id)).toThrow(`page ${id} is not there`);
     disk.fault = (op) => (op === 'read' ? 'EIO' : undefined);
     for (let i = 0; i < 300; i++) expect(() => store.fetch(3)).toThrow(/offset 4096: page 3 cannot be read: EIO/);
     expect(store.frames).toBe(1);
     disk.fault = () => undefined;
     expect(byteOf(store, 3)).toBe(3);
-    made.file.truncate(2 * pageBytes - 1);
-    expect(() => PageStore.open({ disk, path, cacheBytes, table }).fetch(3)).toThrow('the file ends before it does');
+    made.file.truncate(2 * indexPageBytes - 1);
+    expect(() => IndexPageStore.open({ disk, path, cacheBytes, table }).fetch(3)).toThrow('the file ends before it does');
     for (const slots of [
       [0, 1, 0, 1],
       [0, 1, 0, 3],
     ])
-      expect(() => PageStore.open({ disk, path, cacheBytes, table: { ...table, slots: Uint32Array.from(slots) } })).toThrow(
+      expect(() => IndexPageStore.open({ disk, path, cacheBytes, table: { ...table, slots: Uint32Array.from(slots) } })).toThrow(
         'where another one does',
       );
-    expect(() => PageStore.open({ disk, path: '/other.pages', cacheBytes, table })).toThrow('cannot be opened: ENOENT');
+    expect(() => IndexPageStore.open({ disk, path: '/other.pages', cacheBytes, table })).toThrow('cannot be opened: ENOENT');
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 
 interface ModelVersion {
   readonly main: number;
@@ -15,7 +15,7 @@ const all = { key: Buffer.alloc(0), end: Buffer.alloc(0) };
 
 function makeIndex(): KeyIndex {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
-  return new KeyIndex(PageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), { keys: 0, leases: 0, buckets: 0 });
+  return new KeyIndex(IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), { keys: 0, leases: 0, buckets: 0 });
 }
 
 function compare(index: KeyIndex, model: ReadonlyMap<string, readonly ModelVersion[]>): void {

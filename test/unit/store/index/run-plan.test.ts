@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { KeyFilter } from '../../../../src/store/index/key-filter.ts';
-import { planMerge } from '../../../../src/store/index/run-plan.ts';
+import type { KeyBloomFilter } from '../../../../src/store/index/key-filter.ts';
+import { planRunMerge } from '../../../../src/store/index/run-plan.ts';
 
-const filter = {} as KeyFilter;
+const filter = {} as KeyBloomFilter;
 /** The youngest tree, and runs of these sizes. */
-const runs = (...sizes: number[]): { bytes: number; filter: KeyFilter; inputs: number }[] =>
+const runs = (...sizes: number[]): { bytes: number; filter: KeyBloomFilter; inputs: number }[] =>
   [0, ...sizes].map((bytes) => ({ bytes, filter, inputs: 0 }));
 
 describe('the next merge', () => {
@@ -16,22 +16,22 @@ describe('the next merge', () => {
     ['leaves runs alone of which each is much larger than the one before', [1, 5, 20, 80, 400], undefined],
     ['may be that of older runs', [1, 40, 50, 45, 1000], { from: 2, count: 3 }],
   ] as const)('%s', (_name, sizes, plan) => {
-    expect(planMerge(runs(...sizes))).toEqual(plan);
+    expect(planRunMerge(runs(...sizes))).toEqual(plan);
   });
 
   it('takes no part of another merge', () => {
     const busy = runs(1, 1, 1, 2, 1, 1, 1);
-    expect(planMerge(busy)).toEqual({ from: 1, count: 7 });
+    expect(planRunMerge(busy)).toEqual({ from: 1, count: 7 });
     busy[3] = { bytes: 2, filter, inputs: 2 };
-    expect(planMerge(busy)).toBeUndefined();
+    expect(planRunMerge(busy)).toBeUndefined();
     busy.push(...runs(1).slice(1));
-    expect(planMerge(busy)).toEqual({ from: 6, count: 3 });
+    expect(planRunMerge(busy)).toEqual({ from: 6, count: 3 });
     busy.splice(1, 0, ...runs(1).slice(1));
-    expect(planMerge(busy)).toEqual({ from: 1, count: 3 });
+    expect(planRunMerge(busy)).toEqual({ from: 1, count: 3 });
   });
 
   it('gives the first run its filter', () => {
-    expect(planMerge([...runs(), { bytes: 100, filter: undefined, inputs: 0 }])).toEqual({ from: 1, count: 1 });
-    expect(planMerge([...runs(1), { bytes: 100, filter: undefined, inputs: 0 }])).toEqual({ from: 2, count: 1 });
+    expect(planRunMerge([...runs(), { bytes: 100, filter: undefined, inputs: 0 }])).toEqual({ from: 1, count: 1 });
+    expect(planRunMerge([...runs(1), { bytes: 100, filter: undefined, inputs: 0 }])).toEqual({ from: 2, count: 1 });
   });
 });

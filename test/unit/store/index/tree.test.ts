@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { cellFlag, inlineKeyMax, inlinePayloadMax, pageBytes, revisionMax, subMax } from '../../../../src/store/index/page-format.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
-import { Tree } from '../../../../src/store/index/tree.ts';
+import { indexCellFlag, inlineKeyBytesMax, inlinePayloadBytesMax, indexPageBytes, mainRevisionSentinel, subRevisionSentinel } from '../../../../src/store/index/page-format.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
+import { IndexBTree } from '../../../../src/store/index/tree.ts';
 
 interface Cell {
   readonly key: Buffer;
@@ -16,33 +16,33 @@ interface Cell {
 
 const byPlace = (a: Pick<Cell, 'key' | 'main' | 'sub'>, b: Pick<Cell, 'key' | 'main' | 'sub'>): number =>
   Buffer.compare(a.key, b.key) || b.main - a.main || b.sub - a.sub;
-const isLive = (c: Cell): boolean => (c.flags & cellFlag.newest) !== 0 && (c.flags & cellFlag.tombstone) === 0;
+const isLive = (c: Cell): boolean => (c.flags & indexCellFlag.newest) !== 0 && (c.flags & indexCellFlag.tombstone) === 0;
 const live = (cells: readonly Cell[]): number => cells.filter(isLive).length;
 
-function makeTree(): { tree: Tree; store: PageStore } {
-  const store = PageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 16 << 20 });
-  return { tree: new Tree(store, 0), store };
+function makeTree(): { tree: IndexBTree; store: IndexPageStore } {
+  const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes: 16 << 20 });
+  return { tree: new IndexBTree(store, 0), store };
 }
 
 /** The cell at the tree's place, by every way to read it. */
-function cellAt(tree: Tree): string {
+function cellAt(tree: IndexBTree): string {
   let lent = Buffer.alloc(0);
-  tree.lendValue((b, from, to) => (lent = Buffer.from(b.subarray(from, to))));
+  tree.visitValue((b, from, to) => (lent = Buffer.from(b.subarray(from, to))));
   if (!lent.equals(tree.value())) throw new Error('a value is the same, lent or copied');
   if (tree.key().length !== tree.keyBytes) throw new Error('a key has the length that the cell says');
-  const own = cellFlag.newest | cellFlag.tombstone;
+  const own = indexCellFlag.newest | indexCellFlag.tombstone;
   return textOf({ key: tree.key(), main: tree.main, sub: tree.sub, flags: tree.flags & own, payload: lent });
 }
 const textOf = (c: Cell): string => `${c.key.latin1Slice()}@${c.main}.${c.sub}/${c.flags}=${c.payload.latin1Slice()}`;
 
-function compareAll(tree: Tree, cells: readonly Cell[]): void {
+function compareAll(tree: IndexBTree, cells: readonly Cell[]): void {
   const expected = cells.map(textOf);
   const forward: string[] = [];
-  for (let more = tree.seek(Buffer.alloc(0), revisionMax, subMax); more; more = tree.step()) forward.push(cellAt(tree));
+  for (let more = tree.seek(Buffer.alloc(0), mainRevisionSentinel, subRevisionSentinel); more; more = tree.step()) forward.push(cellAt(tree));
   expect(forward).toEqual(expected);
   const back: string[] = [];
   // Wherever the last search was.
-  tree.seek(Buffer.alloc(0), revisionMax, subMax);
+  tree.seek(Buffer.alloc(0), mainRevisionSentinel, subRevisionSentinel);
   tree.seekLast();
   while (tree.stepBack()) back.push(cellAt(tree));
   expect(back.reverse()).toEqual(expected);
@@ -56,10 +56,10 @@ describe('a tree', () => {
     ['keys of two letters', [1, 2, 3, 4, 5, 6], [12, 20, 40]],
     [
       'cells of every size',
-      [1, 47, 48, 49, 64, 65, 97, inlineKeyMax - 1, inlineKeyMax],
-      [0, 1, 48, 49, 64, 65, inlinePayloadMax, inlinePayloadMax + 1],
+      [1, 47, 48, 49, 64, 65, 97, inlineKeyBytesMax - 1, inlineKeyBytesMax],
+      [0, 1, 48, 49, 64, 65, inlinePayloadBytesMax, inlinePayloadBytesMax + 1],
     ],
-    ['long keys and values', [1, inlineKeyMax, inlineKeyMax + 1, 4080, 4081, 9000], [0, inlinePayloadMax + 1, 4080, 4081, 12_000]],
+    ['long keys and values', [1, inlineKeyBytesMax, inlineKeyBytesMax + 1, 4080, 4081, 9000], [0, inlinePayloadBytesMax + 1, 4080, 4081, 12_000]],
   ])('holds what is in it, and nothing when all went: %s', (name, keySizes, payloadSizes) => {
     const random = new SeededRandom(keySizes.length);
     const { tree, store } = makeTree();
@@ -115,8 +115,8 @@ describe('a tree', () => {
       const changed = pick(cells);
       const before = live([changed]);
       tree.seek(changed.key, changed.main, changed.sub);
-      const kept = tree.flags & ~(cellFlag.newest | cellFlag.tombstone);
-      changed.flags ^= cellFlag.newest;
+      const kept = tree.flags & ~(indexCellFlag.newest | indexCellFlag.tombstone);
+      changed.flags ^= indexCellFlag.newest;
       tree.setFlags(kept | changed.flags, live([changed]) - before);
       compareAll(tree, cells);
     }
@@ -127,20 +127,20 @@ describe('a tree', () => {
   });
 
   /** Bytes of its cells for each byte of its pages. */
-  const useOf = (store: PageStore, cells: number): number => (cells * (15 + 6 + 8 + 20)) / (store.livePages * pageBytes);
+  const useOf = (store: IndexPageStore, cells: number): number => (cells * (15 + 6 + 8 + 20)) / (store.livePages * indexPageBytes);
   const keyOf = (i: number): Buffer => Buffer.from(String(i).padStart(8, '0'));
   const payload = Buffer.alloc(20, 1);
 
   it('fills its pages: all of them in order, two thirds at random, and gives them back when cells go', () => {
     const n = 6000;
     const ordered = makeTree();
-    for (let i = 0; i < n; i++) ordered.tree.insert(keyOf(i), 0, 0, cellFlag.newest, payload);
+    for (let i = 0; i < n; i++) ordered.tree.insert(keyOf(i), 0, 0, indexCellFlag.newest, payload);
     expect(useOf(ordered.store, n)).toBeGreaterThan(0.95);
 
     const mixed = makeTree();
     const random = new SeededRandom(3);
     const order = Array.from({ length: n }, (_, i) => ({ i, at: random.u32() })).sort((a, b) => a.at - b.at);
-    for (const { i } of order) mixed.tree.insert(keyOf(i), 0, 0, cellFlag.newest, payload);
+    for (const { i } of order) mixed.tree.insert(keyOf(i), 0, 0, indexCellFlag.newest, payload);
     expect(useOf(mixed.store, n)).toBeGreaterThan(0.6);
 
     for (const { tree, store } of [ordered, mixed]) {
@@ -163,14 +163,14 @@ describe('a tree', () => {
     const groups = Array.from({ length: 40 }, () => part() + part());
     const keys = new Set<string>();
     while (keys.size < 4000) keys.add((groups[random.u32() % 40] as string) + part() + String(random.u32() % 40));
-    for (const key of keys) tree.insert(Buffer.from(key), 0, 0, cellFlag.newest, payload);
+    for (const key of keys) tree.insert(Buffer.from(key), 0, 0, indexCellFlag.newest, payload);
     tree.verify();
     const sorted = [...keys].sort();
     for (let i = 0; i < 2000; i++) {
       const some = sorted[random.u32() % sorted.length] as string;
       const wanted = i % 4 === 0 ? some : some.slice(0, random.u32() % some.length) + part();
       const expected = sorted.find((k) => k >= wanted);
-      const found = tree.seek(Buffer.from(wanted), revisionMax, subMax) ? tree.key().toString() : undefined;
+      const found = tree.seek(Buffer.from(wanted), mainRevisionSentinel, subRevisionSentinel) ? tree.key().toString() : undefined;
       if (found !== expected) throw new Error(`${found} behind ${wanted}, not ${expected}`);
     }
   });
@@ -179,7 +179,7 @@ describe('a tree', () => {
     const { tree } = makeTree();
     const cells: Cell[] = [];
     for (let i = 0; i < 400; i++) {
-      const cell = { key: keyOf(i >> 1), main: 5, sub: 1 - (i & 1), flags: i & 1 ? 0 : cellFlag.newest, payload: Buffer.alloc(i % 40, i) };
+      const cell = { key: keyOf(i >> 1), main: 5, sub: 1 - (i & 1), flags: i & 1 ? 0 : indexCellFlag.newest, payload: Buffer.alloc(i % 40, i) };
       tree.insertLast(cell.key, cell.main, cell.sub, cell.flags, cell.payload, cell.payload.length);
       cells.push(cell);
     }
@@ -195,34 +195,34 @@ describe('a tree', () => {
   it('finds the place for a newer version again only where the last search for the newest left it', () => {
     const { tree } = makeTree();
     const [a, b, c] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('c')];
-    tree.insert(b, 5, 1, cellFlag.newest, payload);
-    tree.insert(c, 6, 0, cellFlag.newest, payload);
-    tree.seek(b, revisionMax, subMax);
-    expect(tree.stayForNewer(b, 5, 2)).toBe(true);
-    expect(tree.stayForNewer(b, 6, 0)).toBe(true);
+    tree.insert(b, 5, 1, indexCellFlag.newest, payload);
+    tree.insert(c, 6, 0, indexCellFlag.newest, payload);
+    tree.seek(b, mainRevisionSentinel, subRevisionSentinel);
+    expect(tree.reuseSeekForInsert(b, 5, 2)).toBe(true);
+    expect(tree.reuseSeekForInsert(b, 6, 0)).toBe(true);
     expect([tree.main, tree.sub]).toEqual([5, 1]);
     // Not newer, another key, a cell that is not the newest.
-    expect(tree.stayForNewer(b, 5, 1)).toBe(false);
-    expect(tree.stayForNewer(b, 4, 9)).toBe(false);
-    expect(tree.stayForNewer(a, 9, 0)).toBe(false);
+    expect(tree.reuseSeekForInsert(b, 5, 1)).toBe(false);
+    expect(tree.reuseSeekForInsert(b, 4, 9)).toBe(false);
+    expect(tree.reuseSeekForInsert(a, 9, 0)).toBe(false);
     tree.setFlags(0, -1);
-    expect(tree.stayForNewer(b, 9, 0)).toBe(false);
+    expect(tree.reuseSeekForInsert(b, 9, 0)).toBe(false);
     // Found in search of a certain revision, the first cell of a page may have newer ones before it.
     tree.seek(b, 9, 0);
-    tree.setFlags(cellFlag.newest, 1);
-    expect(tree.stayForNewer(b, 9, 0)).toBe(false);
-    tree.seek(b, revisionMax, subMax);
-    tree.insert(a, 7, 0, cellFlag.newest, payload);
-    expect(tree.stayForNewer(b, 9, 0)).toBe(false);
+    tree.setFlags(indexCellFlag.newest, 1);
+    expect(tree.reuseSeekForInsert(b, 9, 0)).toBe(false);
+    tree.seek(b, mainRevisionSentinel, subRevisionSentinel);
+    tree.insert(a, 7, 0, indexCellFlag.newest, payload);
+    expect(tree.reuseSeekForInsert(b, 9, 0)).toBe(false);
     // Behind the last cell there is none.
-    tree.seek(Buffer.from('d'), revisionMax, subMax);
-    expect(tree.stayForNewer(c, 9, 0)).toBe(false);
+    tree.seek(Buffer.from('d'), mainRevisionSentinel, subRevisionSentinel);
+    expect(tree.reuseSeekForInsert(c, 9, 0)).toBe(false);
   });
 
   it('a path that was kept leads on from there, for several walks at once', () => {
     const { tree } = makeTree();
     const n = 2000;
-    for (let i = 0; i < n; i++) tree.insert(keyOf(i), 0, 0, cellFlag.newest, payload);
+    for (let i = 0; i < n; i++) tree.insert(keyOf(i), 0, 0, indexCellFlag.newest, payload);
     const walks = [0, 700, 1400].map((from) => {
       tree.seek(keyOf(from), 0, 0);
       const path = new Int32Array(32);

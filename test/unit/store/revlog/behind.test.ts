@@ -9,7 +9,7 @@ const limit = 64 * 1024 * 1024;
 const key = Buffer.from('a');
 const valueBytes = 4 * 1024 * 1024;
 
-function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () => void; letGo: () => void } {
+function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () => void; releaseHold: () => void } {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -31,7 +31,7 @@ function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () 
       backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(valueBytes), 0n), lease: 0n });
       backend.setConsistentIndex(main, 1);
     },
-    letGo() {
+    releaseHold() {
       const list = held ?? [];
       held = undefined;
       for (const next of list) next();
@@ -40,7 +40,7 @@ function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () 
 }
 
 it('the store says that it is behind, and when it has caught up', async () => {
-  const { clock, backend, put, letGo } = start();
+  const { clock, backend, put, releaseHold: letGo } = start();
   let puts = 0;
   let busyAt = 0;
   try {

@@ -1,11 +1,11 @@
 // The size model step by step, in pages: what a row and a bucket take, and when the file grows by a run of pages.
 import { describe, expect, it } from 'vitest';
-import { BoltSize, elementBytes, entryBytes, rowCost } from '../../../../src/store/revlog/bolt-size.ts';
+import { BoltSizeEstimator, boltRowElementBytes, boltBucketEntryBytes, boltRowPageBytes } from '../../../../src/store/revlog/bolt-size.ts';
 
 const page = 4096;
 /** A page is filled up to here. */
 const filled = 3690;
-const pagesOf = (size: BoltSize): [whole: number, inUse: number] => [size.sizeBytes / page, size.inUseBytes / page];
+const pagesOf = (size: BoltSizeEstimator): [whole: number, inUse: number] => [size.sizeBytes / page, size.inUseBytes / page];
 
 it.each([
   // Ten fit, nine, two; then two on a run of one page, and of two.
@@ -17,10 +17,10 @@ it.each([
   [2041, filled],
   [4088, filled],
   [4089, 1.5 * filled],
-])('a row of %i bytes takes its share of what fits', (bytes, cost) => expect(rowCost(bytes)).toBe(cost));
+])('a row of %i bytes takes its share of what fits', (bytes, cost) => expect(boltRowPageBytes(bytes)).toBe(cost));
 
 it('elements have headers of 16 bytes', () => {
-  expect([entryBytes(Buffer.alloc(3), Buffer.alloc(4)), elementBytes(100)]).toEqual([23, 104]);
+  expect([boltBucketEntryBytes(Buffer.alloc(3), Buffer.alloc(4)), boltRowElementBytes(100)]).toEqual([23, 104]);
 });
 
 it.each([
@@ -34,7 +34,7 @@ it.each([
   [110 * filled, 111],
   [110 * filled + 1, 113],
 ])('a bucket of %i bytes takes %i pages', (bytes, pages) => {
-  const size = new BoltSize(0, [], 0);
+  const size = new BoltSizeEstimator(0, [], 0);
   size.changeEntry(3, bytes);
   // Meta pages, root and freelist come on top; a commit writes the last two anew.
   expect(pagesOf(size)).toEqual([Math.max(6, 4 + pages + 2), 4 + pages]);
@@ -44,7 +44,7 @@ it.each([
 
 describe('a commit', () => {
   it('has the file grow by the run that it writes, unless as much is free', () => {
-    const size = new BoltSize(0, [], 0);
+    const size = new BoltSizeEstimator(0, [], 0);
     const steps: [number, number][] = [];
     // Two large rows lie together; the third row follows them on their run, and the fourth splits it off.
     for (const bytes of [10_000, 10_000, 50, 50]) {
@@ -75,7 +75,7 @@ describe('a commit', () => {
     [36, 65_536, 36],
     [35, 65_536, 51],
   ])('of a file of %i pages that writes a row of %i bytes leaves %i', (before, bytes, after) => {
-    const size = new BoltSize(0, [], before);
+    const size = new BoltSizeEstimator(0, [], before);
     size.addRow(bytes);
     size.commit();
     expect(size.highWater).toBe(after);

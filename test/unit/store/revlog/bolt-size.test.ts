@@ -1,6 +1,6 @@
 // The size model beside what etcd 3.7.1 reported (endpoint status: dbSize) after the same steps.
 import { describe, expect, it } from 'vitest';
-import { BoltSize } from '../../../../src/store/revlog/bolt-size.ts';
+import { BoltSizeEstimator } from '../../../../src/store/revlog/bolt-size.ts';
 
 /** Element of a put: header, revision key, KeyValue with numbers below 128. */
 const put = (key: number, value: number): number => 16 + 17 + 2 + key + 6 + (value < 128 ? 2 : value < 16384 ? 3 : 4) + value;
@@ -14,7 +14,7 @@ interface Step {
 
 describe('size as bbolt', () => {
   it('follows etcd through puts, compactions and defrags', () => {
-    const b = new BoltSize(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
+    const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     const near = (step: Step): void => {
       expect(Math.abs(b.sizeBytes / step.size - 1), `${step.name}: ${b.sizeBytes}, etcd ${step.size}`).toBeLessThanOrEqual(0.2);
       if (step.inUse !== undefined)
@@ -74,7 +74,7 @@ describe('size as bbolt', () => {
 
   it('a quota of 13 pages is reached and let go of', () => {
     const quota = 13 * 4096;
-    const b = new BoltSize(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
+    const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     let puts = 0;
     while (b.sizeBytes + 256 + 3 + 4096 < quota) {
       b.addRow(put(3, 4096));
@@ -92,7 +92,7 @@ describe('size as bbolt', () => {
   });
 
   it('many small rows', () => {
-    const b = new BoltSize(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
+    const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     for (let i = 0; i < 50_000; i++) {
       b.addRow(put(32, 256) + 4);
       if (i % 100 === 99) b.commit();

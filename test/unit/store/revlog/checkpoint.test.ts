@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { DiskError } from '../../../../src/base/disk.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { CheckpointWriter, loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
 import { RowDirectory } from '../../../../src/store/revlog/log-file.ts';
 import { FaultyDisk, type FaultyOp } from '../../../support/faulty-disk.ts';
@@ -16,14 +16,14 @@ const pagesName = 'index-00000001.pages';
 class Fixture {
   readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
-  readonly store: PageStore;
+  readonly store: IndexPageStore;
   readonly index: KeyIndex;
   readonly thread = this.disk.thread();
   #main = 1;
 
   constructor() {
     this.disk.mkdir(dir, 0o700);
-    this.store = PageStore.create({ disk: this.disk, path: `${dir}/${pagesName}`, cacheBytes: 64 * 4096 });
+    this.store = IndexPageStore.create({ disk: this.disk, path: `${dir}/${pagesName}`, cacheBytes: 64 * 4096 });
     this.index = new KeyIndex(this.store, { keys: 0, leases: 0, buckets: 0 });
   }
 
@@ -78,7 +78,7 @@ class Fixture {
   onDisk(): { readonly shows: number; readonly versions: number } | undefined {
     const { loaded } = loadCheckpoint(this.disk, dir);
     if (loaded === undefined) return undefined;
-    const pages = PageStore.open({ disk: this.disk, path: `${dir}/${pagesName}`, cacheBytes: 1 << 20, table: loaded.table });
+    const pages = IndexPageStore.open({ disk: this.disk, path: `${dir}/${pagesName}`, cacheBytes: 1 << 20, table: loaded.table });
     let versions = 0;
     new KeyIndex(pages, loaded.state.roots).verify(() => versions++);
     pages.close();

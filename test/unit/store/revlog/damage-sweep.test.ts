@@ -1,11 +1,11 @@
 // Whatever is damaged, each reader gives the right answer or reports the damage.
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
-import { isRow, recordType, rowMain } from '../../../../src/store/revlog/format.ts';
+import { isRowRecordType, revlogRecordType, rowMainRevision } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { UnplacedDead } from '../../../../src/store/revlog/unplaced-dead.ts';
+import { UnmarkedDeadRows } from '../../../../src/store/revlog/unplaced-dead.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
 import { kvBytes, open, settle, turns } from './harness.ts';
@@ -85,7 +85,7 @@ class Store {
     const list: Place[] = [];
     for (let at = 0; list.at(-1)?.main !== mains.at(-1); at += b.readUInt32LE(at + 4)) {
       const type = b[at + 8] as number;
-      list.push({ at, size: b.readUInt32LE(at + 4), type, main: isRow(type) ? rowMain(b, at) : 0 });
+      list.push({ at, size: b.readUInt32LE(at + 4), type, main: isRowRecordType(type) ? rowMainRevision(b, at) : 0 });
     }
     return list.slice(1);
   }
@@ -125,9 +125,9 @@ class Store {
   }
 }
 
-function scan(backend: LogBackend): { readonly rows: number[]; readonly errors: CorruptError[] } {
+function scan(backend: LogBackend): { readonly rows: number[]; readonly errors: StoreCorruptError[] } {
   const rows: number[] = [];
-  const errors: CorruptError[] = [];
+  const errors: StoreCorruptError[] = [];
   const all = backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) });
   for (let row = all.next(); row !== undefined; row = all.next()) rows.push(row.main);
   all.close();
@@ -192,7 +192,7 @@ describe('a sector that can be read again', { timeout: 60_000 }, () => {
       const { at } = store.records().find((r) => r.main === 25) as Place;
       const recover = store.lose(at);
       const backend = store.open();
-      const [error] = scan(backend).errors as [CorruptError];
+      const [error] = scan(backend).errors as [StoreCorruptError];
       recover();
       backend.lostRows(error);
       await turns(store.clock, 5);
@@ -217,9 +217,9 @@ describe('a snapshot', { timeout: 60_000 }, () => {
 
   it('does not measure a commit with a wrong type as a row', async () => {
     const store = new Store(written);
-    store.flip((store.records().findLast((r) => r.type === recordType.commit) as Place).at + 8, 2);
+    store.flip((store.records().findLast((r) => r.type === revlogRecordType.commit) as Place).at + 8, 2);
     const snapshot = new BoltSnapshot({ view: store.open().view(), clock: store.clock });
-    await expect(settle(store.clock, snapshot.totalBytes())).rejects.toThrow(CorruptError);
+    await expect(settle(store.clock, snapshot.totalBytes())).rejects.toThrow(StoreCorruptError);
   });
 });
 
@@ -279,13 +279,13 @@ describe('a read error that goes away', () => {
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
     const read = (): Uint8Array => backend.read(backend.latest(keyOf(27)) as NonNullable<ReturnType<LogBackend['latest']>>);
-    expect(read).toThrow(CorruptError);
+    expect(read).toThrow(StoreCorruptError);
     recover();
     expect(read).not.toThrow();
   });
 
   it('is reported by a new index if an earlier release has kept the row', async () => {
-    const forgets = vi.spyOn(UnplacedDead.prototype, 'add').mockReturnValue(false);
+    const forgets = vi.spyOn(UnmarkedDeadRows.prototype, 'add').mockReturnValue(false);
     const { store, backend } = killUnreadable();
     forgets.mockRestore();
     await expect(store.snapshot(backend)).rejects.toMatchObject({ code: 'row-count' });

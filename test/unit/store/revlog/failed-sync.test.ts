@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import type { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { failedSyncSeen } from '../../../../src/store/failed-sync.ts';
+import { hasFailedSyncMarker } from '../../../../src/store/failed-sync.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { Model, type Op, compare, drawOp, drive, open, turns } from './harness.ts';
@@ -52,7 +52,7 @@ it('after a failed sync the next start writes anew what the disk may lack', { ti
       }
       if (failed !== undefined) {
         ended++;
-        expect(failedSyncSeen(disk, dir)).toBe(true);
+        expect(hasFailedSyncMarker(disk, dir)).toBe(true);
       }
       // The process ends; the machine stays on.
       backend.abandon();
@@ -64,7 +64,7 @@ it('after a failed sync the next start writes anew what the disk may lack', { ti
     const last = open(disk, clock);
     expect(last.consistentIndex, `seed ${seed}`).toBeGreaterThanOrEqual(durable);
     compare(last, modelAt(last.consistentIndex), random);
-    expect(failedSyncSeen(disk, dir)).toBe(false);
+    expect(hasFailedSyncMarker(disk, dir)).toBe(false);
     last.abandon();
   }
   expect(ended).toBeGreaterThan(10);

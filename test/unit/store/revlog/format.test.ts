@@ -4,34 +4,34 @@ import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import {
-  type BucketImage,
-  type CommitState,
-  comparePositions,
-  decodeChange,
-  decodeCommit,
-  decodeHeader,
-  decodeImage,
-  decodeTrailer,
-  eachKill,
-  encodeChange,
-  encodeCommit,
-  encodeHeader,
-  encodeImage,
-  encodeKills,
-  encodeRow,
-  encodeTrailer,
-  isRow,
-  keyValueFields,
-  laterVersion,
+  type BucketImageRecord,
+  type CommitRecord,
+  compareLogPositions,
+  decodeBucketChange,
+  decodeCommitRecord,
+  decodeSegmentHeader,
+  decodeBucketImage,
+  decodeSegmentTrailer,
+  forEachKilledRevision,
+  encodeBucketChange,
+  encodeCommitRecord,
+  encodeSegmentHeader,
+  encodeBucketImage,
+  encodeKillRecord,
+  encodeRowRecord,
+  encodeSegmentTrailer,
+  isRowRecordType,
+  readKeyValueFields,
+  newerFormatVersion,
   parseSegmentName,
-  recordIsSound,
-  rowMain,
+  isRecordIntact,
+  rowMainRevision,
   rowRecordBytes,
-  rowSub,
+  rowSubRevision,
   rowValue,
-  sealRecord,
-  segmentName,
-  writeKill,
+  writeRecordHeader,
+  formatSegmentName,
+  writeKillEntry,
 } from '../../../../src/store/revlog/format.ts';
 
 const large = 2 ** 40 + 5;
@@ -59,7 +59,7 @@ function withField(record: Buffer, write: (b: Buffer) => void): Buffer {
 const position = { segment: 3, offset: 4000 };
 const header = { first: 5, last: 7, generation: 2, before: position, commitsBefore: large, deadAsOf: { segment: 8, offset: 9 } };
 const trailer = { footer: 77, firstMain: large, firstSub: 2, lastMain: large + 9, lastSub: 3, rows: 4, rowBytes: 5e10 };
-const commit: CommitState = {
+const commit: CommitRecord = {
   number: large,
   at: { segment: 6, offset: 6000 },
   before: position,
@@ -75,7 +75,7 @@ const commit: CommitState = {
 };
 
 describe('any record', () => {
-  const record = encodeChange(1, Buffer.from('key'), Buffer.from('value'));
+  const record = encodeBucketChange(1, Buffer.from('key'), Buffer.from('value'));
 
   it('has its length, type and checksum in front', () => {
     expect(record.readUInt32LE(4)).toBe(record.length);
@@ -86,13 +86,13 @@ describe('any record', () => {
   it('counts when all of it is there, and no bit of it is wrong', () => {
     const within = Buffer.concat([Buffer.alloc(5, 1), record, Buffer.alloc(9, 1)]);
     const end = 5 + record.length;
-    expect(recordIsSound(within, 5, within.length)).toBe(true);
-    expect(recordIsSound(within, 5, end)).toBe(true);
-    for (const cut of [end - 1, 5 + 12, 5 + 11, 5]) expect(recordIsSound(within, 5, cut)).toBe(false);
+    expect(isRecordIntact(within, 5, within.length)).toBe(true);
+    expect(isRecordIntact(within, 5, end)).toBe(true);
+    for (const cut of [end - 1, 5 + 12, 5 + 11, 5]) expect(isRecordIntact(within, 5, cut)).toBe(false);
     for (let bit = 0; bit < record.length * 8; bit++) {
       const bad = Buffer.from(record);
       bad[bit >> 3] = (bad[bit >> 3] as number) ^ (1 << (bit & 7));
-      if (recordIsSound(bad, 0, bad.length)) throw new Error(`bit ${bit} was not noticed`);
+      if (isRecordIntact(bad, 0, bad.length)) throw new Error(`bit ${bit} was not noticed`);
     }
   });
 
@@ -104,17 +104,17 @@ describe('any record', () => {
       [10, false],
     ] as const)
       expect(
-        recordIsSound(
+        isRecordIntact(
           withField(record, (b) => (b[8] = type)),
           0,
           record.length,
         ),
       ).toBe(is);
     const shortest = Buffer.alloc(12);
-    sealRecord(shortest, 0, 12, 5);
-    expect(recordIsSound(shortest, 0, 12)).toBe(true);
-    sealRecord(shortest, 0, 11, 5);
-    expect(recordIsSound(shortest, 0, 12)).toBe(false);
+    writeRecordHeader(shortest, 0, 12, 5);
+    expect(isRecordIntact(shortest, 0, 12)).toBe(true);
+    writeRecordHeader(shortest, 0, 11, 5);
+    expect(isRecordIntact(shortest, 0, 12)).toBe(false);
   });
 });
 
@@ -129,17 +129,17 @@ describe('rows', () => {
     const kv = Buffer.alloc(bytes, 'v');
     expect(rowRecordBytes(tombstone, bytes)).toBe(size);
     const b = Buffer.alloc(size + 10, 0xee);
-    encodeRow(b, 7, size, 2 ** 33 + 1, 9, tombstone, kv);
+    encodeRowRecord(b, 7, size, 2 ** 33 + 1, 9, tombstone, kv);
     expect([b[6], b[7 + size]]).toEqual([0xee, 0xee]);
-    expect(recordIsSound(b, 7, 7 + size)).toBe(true);
+    expect(isRecordIntact(b, 7, 7 + size)).toBe(true);
     expect([b[7 + 8], b[7 + 9]]).toEqual([tombstone ? 2 : 1, padding]);
     expect(b.subarray(19, 36).toString('hex')).toBe('0000000200000001' + '5f' + '0000000000000009');
     expect(b.latin1Slice(36, 7 + size)).toBe((tombstone ? 't' : '') + kv.toString() + '\0'.repeat(padding));
-    expect([rowMain(b, 7), rowSub(b, 7), rowValue(b, 7).toString()]).toEqual([2 ** 33 + 1, 9, kv.toString()]);
+    expect([rowMainRevision(b, 7), rowSubRevision(b, 7), rowValue(b, 7).toString()]).toEqual([2 ** 33 + 1, 9, kv.toString()]);
   });
 
   it('are puts and tombstones alone', () => {
-    expect([0, 1, 2, 3, 4, 9].filter(isRow)).toEqual([1, 2]);
+    expect([0, 1, 2, 3, 4, 9].filter(isRowRecordType)).toEqual([1, 2]);
   });
 
   it('tell the index what it has to know, whatever else they hold', () => {
@@ -154,11 +154,11 @@ describe('rows', () => {
         version: Math.abs(number()),
         lease: BigInt.asIntN(64, random.u64() >> BigInt(random.u32() % 64)),
       };
-      const { key, lease, createRevision, version } = keyValueFields(KeyValue.encode(kv));
+      const { key, lease, createRevision, version } = readKeyValueFields(KeyValue.encode(kv));
       expect([lease, createRevision, version]).toEqual([kv.lease, kv.createRevision, kv.version]);
       expect(Buffer.compare(key, kv.key)).toBe(0);
     }
-    expect(keyValueFields(Buffer.alloc(0))).toMatchObject({ lease: 0n, createRevision: 0, version: 0 });
+    expect(readKeyValueFields(Buffer.alloc(0))).toMatchObject({ lease: 0n, createRevision: 0, version: 0 });
   });
 });
 
@@ -180,34 +180,34 @@ describe('commits', () => {
       1.5,
       17,
     ];
-    expect(fieldsOf(encodeCommit(commit), fixed)).toEqual(['TSCOMMIT', ...numbers, 1, 2, 3, 4, 5, 6, 7, 8, 9, 4, 0xffffffff, '']);
-    expect(decodeCommit(encodeCommit(commit), 0)).toEqual(commit);
+    expect(fieldsOf(encodeCommitRecord(commit), fixed)).toEqual(['TSCOMMIT', ...numbers, 1, 2, 3, 4, 5, 6, 7, 8, 9, 4, 0xffffffff, '']);
+    expect(decodeCommitRecord(encodeCommitRecord(commit), 0)).toEqual(commit);
   });
 
   it('hold the configuration, also an empty one', () => {
     for (const voters of [[], [7n, 2n ** 64n - 1n]]) {
       const confState = { voters, learners: [3n], votersOutgoing: [], learnersNext: [], autoLeave: true };
-      const record = Buffer.concat([Buffer.alloc(3), encodeCommit({ ...commit, confState }), Buffer.alloc(5, 1)]);
-      expect(decodeCommit(record, 3)).toEqual({ ...commit, confState });
+      const record = Buffer.concat([Buffer.alloc(3), encodeCommitRecord({ ...commit, confState }), Buffer.alloc(5, 1)]);
+      expect(decodeCommitRecord(record, 3)).toEqual({ ...commit, confState });
     }
   });
 
   it('are told from what only looks like one', () => {
-    const record = encodeCommit(commit);
+    const record = encodeCommitRecord(commit);
     expect(
-      decodeCommit(
+      decodeCommitRecord(
         withField(record, (b) => (b[8] = 4)),
         0,
       ),
     ).toBeUndefined();
     expect(
-      decodeCommit(
+      decodeCommitRecord(
         withField(record, (b) => (b[19] = 0)),
         0,
       ),
     ).toBeUndefined();
     expect(
-      decodeCommit(
+      decodeCommitRecord(
         withField(record, (b) => b.writeUInt32LE(record.length - 1, 4)),
         0,
       ),
@@ -217,19 +217,19 @@ describe('commits', () => {
 
 describe('the first and the last record of a segment', () => {
   it('hold what the file is', () => {
-    const first = encodeHeader(header);
+    const first = encodeSegmentHeader(header);
     expect(fieldsOf(first, 'text8 u32 u32 u32 u32 u32 u32 f64 u32 u32')).toEqual(['TSREVLOG', 1, 5, 7, 2, 3, 4000, large, 8, 9, '']);
-    expect(decodeHeader(first)).toEqual(header);
-    const last = encodeTrailer(trailer);
+    expect(decodeSegmentHeader(first)).toEqual(header);
+    const last = encodeSegmentTrailer(trailer);
     expect(fieldsOf(last, 'text8 u32 f64 u32 f64 u32 f64 f64')).toEqual(['TSSEALED', 77, large, 2, large + 9, 3, 4, 5e10, '']);
-    expect(decodeTrailer(last)).toEqual(trailer);
+    expect(decodeSegmentTrailer(last)).toEqual(trailer);
   });
 
   it('are nothing else', () => {
-    const [first, last] = [encodeHeader(header), encodeTrailer(trailer)];
+    const [first, last] = [encodeSegmentHeader(header), encodeSegmentTrailer(trailer)];
     for (const [record, decode] of [
-      [first, decodeHeader],
-      [last, decodeTrailer],
+      [first, decodeSegmentHeader],
+      [last, decodeSegmentTrailer],
     ] as const) {
       expect(decode(withField(record, (b) => (b[8] = 5)))).toBeUndefined();
       expect(decode(withField(record, (b) => (b[12] = 0)))).toBeUndefined();
@@ -237,37 +237,37 @@ describe('the first and the last record of a segment', () => {
       expect(decode(Buffer.from(record).fill(1, 0, 1))).toBeUndefined();
       expect(decode(record.subarray(0, record.length - 1))).toBeUndefined();
     }
-    expect(decodeTrailer(Buffer.concat([last, Buffer.alloc(1)]))).toBeUndefined();
-    expect(decodeHeader(withField(first, (b) => b.writeUInt32LE(2, 20)))).toBeUndefined();
+    expect(decodeSegmentTrailer(Buffer.concat([last, Buffer.alloc(1)]))).toBeUndefined();
+    expect(decodeSegmentHeader(withField(first, (b) => b.writeUInt32LE(2, 20)))).toBeUndefined();
   });
 
   it('a later version is told, a damaged one of today is not taken for one', () => {
-    const first = encodeHeader(header);
+    const first = encodeSegmentHeader(header);
     const later = withField(first, (b) => b.writeUInt32LE(3, 20));
-    expect(laterVersion(later)).toBe(3);
+    expect(newerFormatVersion(later)).toBe(3);
     // Its checksum may be another one by then.
-    expect(laterVersion(Buffer.from(later).fill(1, 0, 4))).toBe(3);
-    expect(laterVersion(first)).toBeUndefined();
+    expect(newerFormatVersion(Buffer.from(later).fill(1, 0, 4))).toBe(3);
+    expect(newerFormatVersion(first)).toBeUndefined();
     const damaged = Buffer.from(first);
     damaged[21] = 1;
-    expect(laterVersion(damaged)).toBeUndefined();
-    expect(laterVersion(later.subarray(0, later.length - 1))).toBeUndefined();
-    expect(laterVersion(withField(later, (b) => (b[12] = 0)))).toBeUndefined();
+    expect(newerFormatVersion(damaged)).toBeUndefined();
+    expect(newerFormatVersion(later.subarray(0, later.length - 1))).toBeUndefined();
+    expect(newerFormatVersion(withField(later, (b) => (b[12] = 0)))).toBeUndefined();
   });
 });
 
 describe('records of small buckets and of what died', () => {
   it('a change: bucket, kind, key and value', () => {
     for (const value of [undefined, Buffer.alloc(0), Buffer.from('value')]) {
-      const record = encodeChange(6, Buffer.from('key'), value);
+      const record = encodeBucketChange(6, Buffer.from('key'), value);
       const rest = Buffer.concat([Buffer.from('key'), value ?? Buffer.alloc(0)]).toString('hex');
       expect(fieldsOf(record, 'u8 u8 u32')).toEqual([6, value === undefined ? 0 : 1, 3, rest]);
       const within = Buffer.concat([Buffer.alloc(4), record, Buffer.alloc(4)]);
-      expect(decodeChange(within, 4)).toEqual({ bucket: 6, key: Buffer.from('key'), value });
+      expect(decodeBucketChange(within, 4)).toEqual({ bucket: 6, key: Buffer.from('key'), value });
     }
   });
 
-  it.each<[string, BucketImage, unknown[]]>([
+  it.each<[string, BucketImageRecord, unknown[]]>([
     ['the only one', { first: true, last: true, from: Buffer.alloc(0), to: undefined, entries: [] }, [3, 0]],
     ['the first', { first: true, last: false, from: Buffer.alloc(0), to: Buffer.from('m'), entries: [] }, [1, 0]],
     ['one between', { first: false, last: false, from: Buffer.from('mm'), to: Buffer.alloc(0), entries: [] }, [0, 2]],
@@ -278,21 +278,21 @@ describe('records of small buckets and of what died', () => {
       [Buffer.from('bcd'), Buffer.alloc(300, 1)],
     ];
     for (const list of [[], entries]) {
-      const record = encodeImage({ ...image, entries: list });
-      expect(recordIsSound(record, 0, record.length)).toBe(true);
+      const record = encodeBucketImage({ ...image, entries: list });
+      expect(isRecordIntact(record, 0, record.length)).toBe(true);
       expect(fieldsOf(record, 'u8 u32').slice(0, 2)).toEqual(start);
-      expect(decodeImage(Buffer.concat([Buffer.alloc(2), record]), 2)).toEqual({ ...image, entries: list });
+      expect(decodeBucketImage(Buffer.concat([Buffer.alloc(2), record]), 2)).toEqual({ ...image, entries: list });
     }
   });
 
   it('kills: revisions beyond 32 bits', () => {
     const kills = Buffer.alloc(40);
-    writeKill(kills, 0, 2 ** 47 + 3, 4);
-    writeKill(kills, 10, 5, 2 ** 32 - 1);
-    const record = encodeKills(kills, 20);
+    writeKillEntry(kills, 0, 2 ** 47 + 3, 4);
+    writeKillEntry(kills, 10, 5, 2 ** 32 - 1);
+    const record = encodeKillRecord(kills, 20);
     expect(fieldsOf(record, 'u32 u32 u16 u32 u32 u16 u32')).toEqual([2, 3, 2 ** 15, 4, 5, 0, 2 ** 32 - 1, '']);
     const seen: number[][] = [];
-    eachKill(Buffer.concat([Buffer.alloc(1), record]), 1, (main, sub) => seen.push([main, sub]));
+    forEachKilledRevision(Buffer.concat([Buffer.alloc(1), record]), 1, (main, sub) => seen.push([main, sub]));
     expect(seen).toEqual([
       [2 ** 47 + 3, 4],
       [5, 2 ** 32 - 1],
@@ -308,13 +308,13 @@ describe('places', () => {
       { segment: 2, offset: 4 },
     ];
     for (const [i, a] of places.entries())
-      for (const [k, b] of places.entries()) expect(Math.sign(comparePositions(a, b))).toBe(Math.sign(i - k));
+      for (const [k, b] of places.entries()) expect(Math.sign(compareLogPositions(a, b))).toBe(Math.sign(i - k));
   });
 
   it('segments are named by what they hold', () => {
-    expect(segmentName(1, 0xabcdef012, 3)).toBe('000000001-abcdef012-0003.seg');
+    expect(formatSegmentName(1, 0xabcdef012, 3)).toBe('000000001-abcdef012-0003.seg');
     expect(parseSegmentName('000000001-abcdef012-0003.seg')).toEqual({ first: 1, last: 0xabcdef012, generation: 3 });
-    expect(parseSegmentName(segmentName(1, 2, 0x12345))).toEqual({ first: 1, last: 2, generation: 0x12345 });
+    expect(parseSegmentName(formatSegmentName(1, 2, 0x12345))).toEqual({ first: 1, last: 2, generation: 0x12345 });
     for (const name of ['000000001-000000001-0003.seg.tmp', '00000001-000000001-0003.seg', 'x000000001-000000001-0003.seg'])
       expect(parseSegmentName(name)).toBeUndefined();
   });

@@ -5,10 +5,10 @@ import type { Log } from '../../../../src/base/log.ts';
 import type { Disk } from '../../../../src/base/disk.ts';
 import type { SeededRandom } from '../../../../src/base/random.ts';
 import type { Backend, BackendView, BucketName } from '../../../../src/store/backend.ts';
-import { RowGather } from '../../../../src/store/row-gather.ts';
+import { RangeRowCollector } from '../../../../src/store/row-gather.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { type SegmentHelper, SegmentReading } from '../../../../src/store/revlog/segment-rows.ts';
+import { type SegmentScanWorker, SegmentScanner } from '../../../../src/store/revlog/segment-rows.ts';
 import type { LogBackend, LogBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
 import { type FakeClock } from '../../../support/fake-clock.ts';
 
@@ -215,7 +215,7 @@ export function compare(backend: Backend, model: Model, random: SeededRandom): v
     }
     same(cursor.next(), false, 'cursor ends');
     const gathered = gatherAll(backend, rev, 1 + (random.u32() % 300));
-    const rows = new RowGather();
+    const rows = new RangeRowCollector();
     for (const { v } of expected) rows.add(v.kv, 0, v.kv.length);
     same(gathered.measured, rows.bytes, 'measured bytes');
     same(Buffer.compare(gathered.bytes, Buffer.concat(rows.take())), 0, 'gathered rows');
@@ -292,14 +292,14 @@ export const smallOptions = {
 };
 
 export function open(disk: Disk, clock: Clock, options?: Partial<LogBackendOptions> & { log?: Log }): LogBackend {
-  const startSegmentHelper = (): SegmentHelper => segmentHelper(disk);
+  const startSegmentHelper = (): SegmentScanWorker => segmentHelper(disk);
   return openBackend({ disk, dir: '/data/snap/db', clock, log: silentLog, verify: true, startSegmentHelper, ...smallOptions, ...options });
 }
 
 /** The second thread that reads segments, in this one. It ends before it gives its answer number `end`. */
-export function segmentHelper(disk: Disk, end = Infinity): SegmentHelper {
-  const reading = new SegmentReading({ disk, dir: '/data/snap/db', batchBytes: 20_000 });
-  const answers: ReturnType<SegmentHelper['take']>[] = [];
+export function segmentHelper(disk: Disk, end = Infinity): SegmentScanWorker {
+  const reading = new SegmentScanner({ disk, dir: '/data/snap/db', batchBytes: 20_000 });
+  const answers: ReturnType<SegmentScanWorker['take']>[] = [];
   let taken = 0;
   return {
     post: (job) => void answers.push(reading.answer(job)),
@@ -310,7 +310,7 @@ export function segmentHelper(disk: Disk, end = Infinity): SegmentHelper {
 
 /** All rows visible at a revision, as an answer has them; so many taken from the index at once. */
 export function gatherAll(backend: Backend, rev: number, atOnce: number): { readonly bytes: Buffer; readonly measured: number } {
-  const into = new RowGather();
+  const into = new RangeRowCollector();
   const list = new VersionList();
   const cursor = backend.cursor({ key: Buffer.alloc(0), end: Buffer.alloc(0) }, rev);
   let measured = 0;

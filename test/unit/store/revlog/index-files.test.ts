@@ -1,7 +1,7 @@
 // An index that is damaged, or cannot be read any more: the store builds it again when it opens.
 import { describe, expect, it } from 'vitest';
-import { CorruptError } from '../../../../src/store/backend.ts';
-import type { IndexLostError } from '../../../../src/store/index/page-format.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
+import type { IndexRebuildNeededError } from '../../../../src/store/index/page-format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -18,7 +18,7 @@ function put(backend: LogBackend, i: number, main: number): void {
 async function opened(
   keys: number,
   cacheBytes = 64 * 4096,
-): Promise<{ clock: FakeClock; disk: FaultyDisk; backend: LogBackend; lost: IndexLostError[] }> {
+): Promise<{ clock: FakeClock; disk: FaultyDisk; backend: LogBackend; lost: IndexRebuildNeededError[] }> {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -34,7 +34,7 @@ async function opened(
   first.setConsistentIndex(keys, 1);
   await settle(clock, first.close());
   clock.clear();
-  const lost: IndexLostError[] = [];
+  const lost: IndexRebuildNeededError[] = [];
   const backend = open(disk, clock, { ...sizes, cacheBytes, onIndexLost: (e) => lost.push(e) });
   return { clock, disk, backend, lost };
 }
@@ -128,6 +128,6 @@ describe('an index that cannot be read any more', () => {
     file.write(Buffer.from('?'), Math.floor(file.size() / 2));
     file.close();
     for (const name of disk.list(dir)) if (name.endsWith('.pages')) disk.unlink(`${dir}/${name}`);
-    for (let start = 0; start < 3; start++) expect(() => open(disk, clock)).toThrow(CorruptError);
+    for (let start = 0; start < 3; start++) expect(() => open(disk, clock)).toThrow(StoreCorruptError);
   });
 });

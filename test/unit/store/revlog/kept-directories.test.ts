@@ -2,16 +2,16 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { LogFile } from '../../../../src/store/revlog/log-file.ts';
-import { directoriesMax } from '../../../../src/store/revlog/log-store.ts';
+import { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
+import { cachedRowDirectoriesMax } from '../../../../src/store/revlog/log-store.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { Model, type Op, compare, drive, kvBytes, open, settle, turns } from './harness.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
 it('also of those that it has written or rewritten itself', async () => {
-  const finished = vi.spyOn(LogFile.prototype, 'finished');
-  const files = (): LogFile[] => finished.mock.contexts as LogFile[];
+  const finished = vi.spyOn(LogSegmentFile.prototype, 'finished');
+  const files = (): LogSegmentFile[] => finished.mock.contexts as LogSegmentFile[];
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -28,9 +28,9 @@ it('also of those that it has written or rewritten itself', async () => {
     if (i === 800) apply({ kind: 'kill', kills: model.compaction(model.main) });
     if (i % 8 === 0) await turns(clock, 20);
   }
-  expect(files().length).toBeGreaterThan(1.5 * directoriesMax);
+  expect(files().length).toBeGreaterThan(1.5 * cachedRowDirectoriesMax);
   expect(files().some((file) => !file.original)).toBe(true);
-  expect(files().filter((file) => file.hasDirectory).length).toBeLessThanOrEqual(directoriesMax);
+  expect(files().filter((file) => file.hasDirectory).length).toBeLessThanOrEqual(cachedRowDirectoriesMax);
   compare(backend, model, new SeededRandom(1));
   await settle(clock, backend.close());
 });

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { Store } from '../../../../src/server/mvcc/store.ts';
-import type { BackendOptions, NewestVersion, Version } from '../../../../src/store/backend.ts';
+import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
+import type { BackendOptions, NewestVersion, StoredVersion } from '../../../../src/store/backend.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
-import { keyValueFields } from '../../../../src/store/revlog/format.ts';
+import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, type LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
@@ -28,7 +28,7 @@ const keyOf = (n: number): Buffer => Buffer.from(n % 11 === 0 ? `long/${'x'.repe
 class Writer {
   readonly counts = new Map<number, { version: number; createRevision: number }>();
   readonly clock: FakeClock;
-  store!: Store;
+  store!: WatchableStore;
   backend!: LogBackend;
 
   constructor(clock: FakeClock) {
@@ -37,10 +37,10 @@ class Writer {
 
   use(backend: LogBackend): void {
     this.backend = backend;
-    this.store = new Store({ backend, clock: this.clock, log: silentLog });
+    this.store = new WatchableStore({ backend, clock: this.clock, log: silentLog });
   }
 
-  txn(fn: (txn: ReturnType<Store['write']>) => void): void {
+  txn(fn: (txn: ReturnType<WatchableStore['write']>) => void): void {
     const txn = this.store.write();
     fn(txn);
     txn.end();
@@ -71,7 +71,7 @@ class Writer {
       expect(latest === undefined || latest.tombstone).toBe(expected === undefined);
       if (expected === undefined) continue;
       expect(latest).toMatchObject(expected);
-      expect(keyValueFields(this.backend.read(latest as Version))).toMatchObject(expected);
+      expect(readKeyValueFields(this.backend.read(latest as StoredVersion))).toMatchObject(expected);
     }
   }
 }
@@ -92,7 +92,7 @@ it('is read as a stored index has it', () => {
   const seen: number[] = [];
   while (all.next()) {
     const latest = backend.latest(Buffer.from(all.key)) as NewestVersion;
-    const { version, createRevision } = keyValueFields(backend.read(latest));
+    const { version, createRevision } = readKeyValueFields(backend.read(latest));
     expect(latest).toMatchObject({ version, createRevision });
     seen.push(latest.version);
   }

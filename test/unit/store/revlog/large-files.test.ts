@@ -2,18 +2,18 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { bitmapBits } from '../../../../src/store/index/page-format.ts';
-import type { LogFile } from '../../../../src/store/revlog/log-file.ts';
+import { bitsPerBitmapPage } from '../../../../src/store/index/page-format.ts';
+import type { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { compare, drive, kvBytes, Model, type Op, open, settle, turns } from './harness.ts';
 import { MadeLog, type Row } from './made-log.ts';
 
 /** Bytes of a file whose dead rows are marked in one page: a bit for each 32. */
-const stretchBytes = 32 * bitmapBits;
+const stretchBytes = 32 * bitsPerBitmapPage;
 
 describe('dead rows of a large file', () => {
   /** Some rows in each of four stretches; the first of each lies right at its beginning. */
-  function made(): { log: MadeLog; file: LogFile; stretches: Row[][] } {
+  function made(): { log: MadeLog; file: LogSegmentFile; stretches: Row[][] } {
     const log = new MadeLog();
     const file = log.store.tail;
     let main = 2;
@@ -32,7 +32,7 @@ describe('dead rows of a large file', () => {
     return { log, file, stretches };
   }
 
-  const deadOf = (log: MadeLog, isDead: (file: LogFile, offset: number) => boolean): Row[] =>
+  const deadOf = (log: MadeLog, isDead: (file: LogSegmentFile, offset: number) => boolean): Row[] =>
     log.rows.filter((row) => isDead(log.store.tail, row.offset));
 
   it('are marked in the page of their stretch alone', () => {

@@ -6,8 +6,8 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { ConfState, MemberId } from '../../../../src/raft/types.ts';
-import type { Row } from '../../../../src/store/backend.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import type { RevisionRow } from '../../../../src/store/backend.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { SnapshotExpiredError } from '../../../../src/store/revlog/log-scan.ts';
 import { BackendFormatError } from '../../../../src/store/revlog/log-backend.ts';
@@ -211,10 +211,10 @@ describe('errors', () => {
     backend = open(disk, clock, { verify: false });
     const v = backend.latest(key('a'));
     expect(v).toBeDefined();
-    expect(() => backend.read(v as NonNullable<typeof v>)).toThrow(CorruptError);
-    expect(() => gatherAll(backend, Infinity, 10)).toThrow(CorruptError);
+    expect(() => backend.read(v as NonNullable<typeof v>)).toThrow(StoreCorruptError);
+    expect(() => gatherAll(backend, Infinity, 10)).toThrow(StoreCorruptError);
     const scan = backend.scan(0, Infinity);
-    expect(() => [scan.next(), scan.next()]).toThrow(CorruptError);
+    expect(() => [scan.next(), scan.next()]).toThrow(StoreCorruptError);
     backend.abandon();
   });
 
@@ -385,7 +385,7 @@ describe('a build', () => {
       ...smallOptions,
     });
     const scan = view.rows();
-    for (let row: Row | undefined = scan.next(); row !== undefined; row = scan.next()) builder.addRow(row);
+    for (let row: RevisionRow | undefined = scan.next(); row !== undefined; row = scan.next()) builder.addRow(row);
     scan.close();
     for (const bucket of ['auth', 'lease', 'members', 'meta'] as const)
       for (const [k, v] of view.entries(bucket)) builder.addEntry(bucket, k, v);

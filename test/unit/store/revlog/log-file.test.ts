@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { encodeRow, rowRecordBytes, sealRecord, type SegmentHeader } from '../../../../src/store/revlog/format.ts';
-import { LogFile, RowDirectory, walkRecords } from '../../../../src/store/revlog/log-file.ts';
-import { SegmentReaders } from '../../../../src/store/revlog/segment-readers.ts';
+import { encodeRowRecord, rowRecordBytes, writeRecordHeader, type SegmentHeader } from '../../../../src/store/revlog/format.ts';
+import { LogSegmentFile, RowDirectory, walkSegmentRecords } from '../../../../src/store/revlog/log-file.ts';
+import { SegmentReaderPool } from '../../../../src/store/revlog/segment-readers.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
 const header: SegmentHeader = {
@@ -18,12 +18,12 @@ const header: SegmentHeader = {
 const makeDisk = (): FaultyDisk => new FaultyDisk({ defer: (fn) => fn() });
 
 /** Writes rows with values of these sizes, of revisions 2.0, 2.1, 3.0, 3.1, … */
-function writeRows(file: LogFile, sizes: readonly number[]): { main: number; sub: number; offset: number }[] {
+function writeRows(file: LogSegmentFile, sizes: readonly number[]): { main: number; sub: number; offset: number }[] {
   return sizes.map((bytes, i) => {
     const [main, sub, offset] = [2 + (i >> 1), i & 1, file.end];
     const size = rowRecordBytes(false, bytes);
     const b = Buffer.alloc(size);
-    encodeRow(b, 0, size, main, sub, false, Buffer.alloc(bytes, i));
+    encodeRowRecord(b, 0, size, main, sub, false, Buffer.alloc(bytes, i));
     file.file.write(b, offset);
     file.noteRow(main, sub, offset, size);
     file.end += size;
@@ -68,7 +68,7 @@ describe('the directory of rows', () => {
             const expected = entries.findLastIndex((e) => e[0] < m + dm || (e[0] === m + dm && e[1] <= s + ds));
             if (d.find(m + dm, s + ds) !== expected) throw new Error(`${m + dm}.${s + ds} of ${JSON.stringify(entries)}`);
           }
-          for (const at of [o - 1, o, o + 1]) expect(d.offsetBehind(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
+          for (const at of [o - 1, o, o + 1]) expect(d.offsetAfter(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
         }
         for (const [i, [m, s, o]] of entries.entries()) expect([d.main(i), d.sub(i), d.offset(i, 7)]).toEqual([m, s, o]);
         expect(d.offset(count, 7)).toBe(7);
@@ -82,18 +82,18 @@ describe('the directory of rows', () => {
     expect(directory.count).toBe(10);
     expect([directory.offset(0, 0), directory.offset(1, 0), directory.offset(2, 0)]).toEqual([96, 96 + 4100, 96 + 8200]);
     // No place behind the end of what was asked for.
-    expect(directory.offsetBehind(96, 1000)).toBe(1000);
+    expect(directory.offsetAfter(96, 1000)).toBe(1000);
   });
 });
 
 describe('a finished segment', () => {
-  function finished(disk: FaultyDisk, generation = 0): { path: string; rows: ReturnType<typeof writeRows>; made: LogFile } {
-    const made = LogFile.create(disk, '', { ...header, generation });
+  function finished(disk: FaultyDisk, generation = 0): { path: string; rows: ReturnType<typeof writeRows>; made: LogSegmentFile } {
+    const made = LogSegmentFile.create(disk, '', { ...header, generation });
     const rows = writeRows(made, [0, 3000, 100, 5000, 1, 1, 70_000, 20]);
     made.file.write(made.finish([rows[1]!.offset, rows[4]!.offset]), made.end);
     return { path: made.path, rows, made };
   }
-  const open = (disk: FaultyDisk, path: string): LogFile => new LogFile(path, new SegmentReaders(disk).reader(path), header);
+  const open = (disk: FaultyDisk, path: string): LogSegmentFile => new LogSegmentFile(path, new SegmentReaderPool(disk).reader(path), header);
 
   it('says what rows it has, where they lie, and which are dead', () => {
     const disk = makeDisk();
@@ -141,7 +141,7 @@ describe('a finished segment', () => {
   it('is only read once nothing is written to it', () => {
     const disk = makeDisk();
     const { made } = finished(disk);
-    made.finished(new SegmentReaders(disk));
+    made.finished(new SegmentReaderPool(disk));
     expect(made.sealed).toBe(true);
     expect(() => made.file.write(Buffer.of(1), 0)).toThrow('EBADF');
     expect(made.file.size()).toBeGreaterThan(made.end);
@@ -155,7 +155,7 @@ describe('a finished segment', () => {
 describe('a bad sector', () => {
   it('reads as zeros, up to the end of the file, and its neighbours as they are', () => {
     const disk = makeDisk();
-    const file = LogFile.create(disk, '', header);
+    const file = LogSegmentFile.create(disk, '', header);
     const bytes = 4 * 4096 + 1000;
     file.file.write(Buffer.alloc(bytes, 1), 0);
     disk.fault = (op, _path, from, to) => (op === 'read' && from < 9000 && to > 8999 ? 'EIO' : undefined);
@@ -185,7 +185,7 @@ describe('a bad sector', () => {
 
   it('is what EIO says, and no other error', () => {
     const disk = makeDisk();
-    const file = LogFile.create(disk, '', header);
+    const file = LogSegmentFile.create(disk, '', header);
     file.file.write(Buffer.alloc(9000), 0);
     disk.fault = (op) => (op === 'read' ? 'EACCES' : undefined);
     expect(() => file.read(Buffer.alloc(10), 0)).toThrow(DiskError);
@@ -198,13 +198,13 @@ describe('a bad sector', () => {
 describe('a walk over records', () => {
   const sizes = [0, 100_000, 160_000, 3, 300_000, 262_144, 5, 5, 600_000, 9];
 
-  function make(): { file: LogFile; rows: ReturnType<typeof writeRows> } {
-    const file = LogFile.create(makeDisk(), '', header);
+  function make(): { file: LogSegmentFile; rows: ReturnType<typeof writeRows> } {
+    const file = LogSegmentFile.create(makeDisk(), '', header);
     return { file, rows: writeRows(file, sizes) };
   }
-  const offsetsOf = (file: LogFile, from: number, to: number, check = true): number[] => {
+  const offsetsOf = (file: LogSegmentFile, from: number, to: number, check = true): number[] => {
     const seen: number[] = [];
-    walkRecords(file, from, to, check, (b, at, offset) => {
+    walkSegmentRecords(file, from, to, check, (b, at, offset) => {
       if (b.readUInt32LE(at + 4) + at > b.length) throw new Error('a record is whole');
       seen.push(offset);
     });
@@ -228,7 +228,7 @@ describe('a walk over records', () => {
     expect(() => offsetsOf(file, 0, file.end)).toThrow(`offset ${bad}: record with a wrong checksum`);
     const seen: number[] = [];
     const told: number[] = [];
-    walkRecords(
+    walkSegmentRecords(
       file,
       0,
       file.end,
@@ -252,7 +252,7 @@ describe('a walk over records', () => {
       const b = Buffer.alloc(12);
       b.writeUInt32LE(length, 4);
       b[8] = type;
-      const other = LogFile.create(makeDisk(), '', header);
+      const other = LogSegmentFile.create(makeDisk(), '', header);
       writeRows(other, [50]);
       other.file.write(b, other.end);
       other.file.write(Buffer.alloc(100), other.end + 12);
@@ -261,7 +261,7 @@ describe('a walk over records', () => {
     const last = rows.at(-1)!.offset;
     expect(() => offsetsOf(file, last, last + 11, false)).toThrow('record cut short');
     const shortest = Buffer.alloc(12);
-    sealRecord(shortest, 0, 12, 9);
+    writeRecordHeader(shortest, 0, 12, 9);
     file.file.write(shortest, file.end);
     expect(offsetsOf(file, file.end, file.end + 12)).toEqual([file.end]);
   });

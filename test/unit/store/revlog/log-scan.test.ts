@@ -2,20 +2,20 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { CorruptError, type ScanOptions } from '../../../../src/store/backend.ts';
+import { StoreCorruptError, type RowScanOptions } from '../../../../src/store/backend.ts';
 import { LogScan, SnapshotExpiredError } from '../../../../src/store/revlog/log-scan.ts';
-import type { LogFile } from '../../../../src/store/revlog/log-file.ts';
+import type { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle } from './harness.ts';
 import { type MadeLog, makeLog, type Row } from './made-log.ts';
 
-type Options = ScanOptions & { readonly lent?: boolean };
+type Options = RowScanOptions & { readonly lent?: boolean };
 
 function scanOf(made: MadeLog, from = 0, to = Infinity, options: Options = {}): LogScan {
   return new LogScan(made.store, made.store.snapshot(0), from, to, options);
 }
 function kill(made: MadeLog, r: Row): void {
-  made.store.markDead(made.store.fileOf(r.segment) as LogFile, r.offset, r.size);
+  made.store.markDead(made.store.fileOf(r.segment) as LogSegmentFile, r.offset, r.size);
 }
 const textOf = (r: Pick<Row, 'main' | 'sub'>): string => `${r.main}.${r.sub}`;
 
@@ -34,7 +34,7 @@ describe('a scan', () => {
     const made = makeLog(keepBytes);
     const random = new SeededRandom(4);
     for (const r of made.rows) if (random.u32() % 3 === 0) kill(made, r);
-    const alive = made.rows.filter((r) => !made.store.isDead(made.store.fileOf(r.segment) as LogFile, r.offset));
+    const alive = made.rows.filter((r) => !made.store.isDead(made.store.fileOf(r.segment) as LogSegmentFile, r.offset));
     const last = (made.rows.at(-1) as Row).main;
     const borders = made.store.files.flatMap((f) => [f.firstMain, f.lastMain, f.lastMain + 1]);
     const ranges = [
@@ -100,7 +100,7 @@ describe('a damaged row', () => {
     const made = makeLog(0);
     const bad = [30, 60, 400].map((i) => made.rows[i] as Row);
     for (const [i, r] of bad.entries()) {
-      const file = made.disk.open((made.store.fileOf(r.segment) as LogFile).path, { write: true });
+      const file = made.disk.open((made.store.fileOf(r.segment) as LogSegmentFile).path, { write: true });
       if (i === 1) file.write(Buffer.of(0xff, 0xff, 0xff, 0x7f), r.offset + 4);
       else file.write(Buffer.of(0x77), r.offset + r.size - 1);
       file.close();
@@ -118,10 +118,10 @@ describe('a damaged row', () => {
 
   it('is told, and the scan goes on behind it', () => {
     const { made, bad, rest } = damaged();
-    const told: CorruptError[] = [];
+    const told: StoreCorruptError[] = [];
     expectRows(scanOf(made, 0, Infinity, { onCorrupt: (e) => told.push(e) }), rest);
     expect(told.map((e) => [e.offset, e.revision])).toEqual(bad.map((r) => [r.offset, { main: r.main, sub: r.sub }]));
-    expect(told.every((e) => e instanceof CorruptError && e.path.endsWith('.seg'))).toBe(true);
+    expect(told.every((e) => e instanceof StoreCorruptError && e.path.endsWith('.seg'))).toBe(true);
   });
 
   it('that nobody asked for, or that was dead, is passed over', () => {

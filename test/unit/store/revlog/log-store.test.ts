@@ -2,12 +2,12 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
-import { encodeHeader, encodeRow, rowValue } from '../../../../src/store/revlog/format.ts';
-import { LogFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';
-import { LogStore } from '../../../../src/store/revlog/log-store.ts';
-import { RowGather } from '../../../../src/store/row-gather.ts';
-import { VersionList, versionsAtOnce } from '../../../../src/store/version-list.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
+import { encodeSegmentHeader, encodeRowRecord, rowValue } from '../../../../src/store/revlog/format.ts';
+import { LogSegmentFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';
+import { SegmentStore } from '../../../../src/store/revlog/log-store.ts';
+import { RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { VersionList, versionBatchMax } from '../../../../src/store/version-list.ts';
 import { headerOf, MadeLog, makeLog, type Row } from './made-log.ts';
 
 describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (keepBytes) => {
@@ -36,9 +36,9 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
       [rows.length - 1, 10_000],
     ] as const) {
       const list = new VersionList();
-      const wanted = Array.from({ length: versionsAtOnce }, (_, i) => rows[(400 + i * step) % rows.length] as Row);
+      const wanted = Array.from({ length: versionBatchMax }, (_, i) => rows[(400 + i * step) % rows.length] as Row);
       for (const r of wanted) list.add(r.main, r.sub, r.offset, r.size, r.segment);
-      const into = new RowGather();
+      const into = new RangeRowCollector();
       for (let i = 0; i < list.count;) {
         const before = into.bytes;
         const next = store.gatherRows(list, i, into, bytesMax);
@@ -48,7 +48,7 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
         if (next < list.count) expect(into.bytes - before).toBeGreaterThan(bytesMax);
         i = next;
       }
-      const expected = new RowGather();
+      const expected = new RangeRowCollector();
       for (const r of wanted) expected.add(r.kv, 0, r.kv.length);
       expect(Buffer.compare(Buffer.concat(into.take()), Buffer.concat(expected.take()))).toBe(0);
     }
@@ -92,7 +92,7 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
   it('lie in stretches that are read from memory and files', () => {
     const { store, rows } = made;
     for (const file of store.files) {
-      const whole = Buffer.concat([encodeHeader(file.header), ...rows.filter((r) => r.segment === file.first).map((r) => recordOf(r))]);
+      const whole = Buffer.concat([encodeSegmentHeader(file.header), ...rows.filter((r) => r.segment === file.first).map((r) => recordOf(r))]);
       for (const [from, to] of [
         [0, file.end],
         [96, 97],
@@ -100,17 +100,17 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
         [255_000, 270_000],
         [file.end - 10, file.end],
       ] as const)
-        expect(Buffer.compare(store.readStretch(file, from, to), whole.subarray(from, to))).toBe(0);
+        expect(Buffer.compare(store.readByteRange(file, from, to), whole.subarray(from, to))).toBe(0);
       const into = Buffer.alloc(5000);
-      expect(Buffer.compare(store.readStretch(file, 100, 5100, into), whole.subarray(100, 5100))).toBe(0);
-      expect(Buffer.compare(store.readStretch(file, 100, 5101, into), whole.subarray(100, 5101))).toBe(0);
+      expect(Buffer.compare(store.readByteRange(file, 100, 5100, into), whole.subarray(100, 5100))).toBe(0);
+      expect(Buffer.compare(store.readByteRange(file, 100, 5101, into), whole.subarray(100, 5101))).toBe(0);
     }
   });
 });
 
 function recordOf(r: Row): Buffer {
   const b = Buffer.alloc(r.size);
-  encodeRow(b, 0, r.size, r.main, r.sub, false, r.kv);
+  encodeRowRecord(b, 0, r.size, r.main, r.sub, false, r.kv);
   return b;
 }
 
@@ -150,7 +150,7 @@ describe('a damaged row', () => {
       if (how !== 'gathered') return void made.read(r);
       const list = new VersionList();
       list.add(r.main, r.sub, r.offset, r.size, r.segment);
-      made.store.gatherRows(list, 0, new RowGather(), 1 << 20);
+      made.store.gatherRows(list, 0, new RangeRowCollector(), 1 << 20);
     };
     if (how !== 'alone') read(before);
     expect(() => read(bad)).toThrow(expect.objectContaining(what));
@@ -166,8 +166,8 @@ describe('dead rows', () => {
     const made = makeLog(0);
     const { store, rows } = made;
     const dead = new Set<Row>();
-    const views: { snapshot: ReturnType<LogStore['snapshot']>; dead: Set<Row> }[] = [];
-    const fileOf = (r: Row): LogFile => store.fileOf(r.segment) as LogFile;
+    const views: { snapshot: ReturnType<SegmentStore['snapshot']>; dead: Set<Row> }[] = [];
+    const fileOf = (r: Row): LogSegmentFile => store.fileOf(r.segment) as LogSegmentFile;
     for (let i = 0; i < 600; i++) {
       if (i % 150 === 20) views.push({ snapshot: store.snapshot(0), dead: new Set(dead) });
       const r = rows[random.u32() % rows.length] as Row;
@@ -189,10 +189,10 @@ describe('dead rows', () => {
   it('a file that was replaced goes with its last reader', () => {
     const made = makeLog(0);
     const { store, gone } = made;
-    const old = store.files.slice(0, 2) as [LogFile, LogFile];
-    for (const r of made.rows.slice(0, 400)) store.markDead(store.fileOf(r.segment) as LogFile, r.offset, r.size);
+    const old = store.files.slice(0, 2) as [LogSegmentFile, LogSegmentFile];
+    for (const r of made.rows.slice(0, 400)) store.markDead(store.fileOf(r.segment) as LogSegmentFile, r.offset, r.size);
     const [one, two] = [store.snapshot(0), store.snapshot(0)];
-    const by = LogFile.create(made.disk, '', headerOf(1, 2, 1));
+    const by = LogSegmentFile.create(made.disk, '', headerOf(1, 2, 1));
     store.replace(old, by);
     expect(store.files.map((f) => [f.first, f.last])).toEqual([
       [1, 2],
@@ -213,17 +213,17 @@ describe('dead rows', () => {
     expect(gone).toEqual(old);
     expect(store.retiredBytes).toBe(0);
     // Without readers it goes at once.
-    store.replace([store.files[1] as LogFile], LogFile.create(made.disk, '', headerOf(3, 3, 1)));
+    store.replace([store.files[1] as LogSegmentFile], LogSegmentFile.create(made.disk, '', headerOf(3, 3, 1)));
     expect(gone).toHaveLength(3);
   });
 });
 
 it('the file of a revision is the one whose rows lie around it', () => {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
-  const store = new LogStore(PageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), () => undefined);
+  const store = new SegmentStore(IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }), () => undefined);
   const spans = [[2, 0, 4, 1], undefined, [4, 2, 4, 5], [6, 0, 6, 0], undefined, [8, 1, 9, 0]] as const;
   const files = spans.map((span, i) => {
-    const file = new LogFile('', disk.open(`/${i}`, { write: true, create: true }), headerOf(i + 1));
+    const file = new LogSegmentFile('', disk.open(`/${i}`, { write: true, create: true }), headerOf(i + 1));
     file.setDirectory(new RowDirectory());
     if (span !== undefined) {
       file.noteRow(span[0], span[1], 96, 40);

@@ -2,21 +2,21 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type BucketName } from '../../../../src/store/backend.ts';
-import { bucketNumber } from '../../../../src/store/bucket-numbers.ts';
+import { bucketNameToNumber } from '../../../../src/store/bucket-numbers.ts';
 import type { LogScan, LogSnapshot } from '../../../../src/store/revlog/log-scan.ts';
-import { LogView, type ViewedBackend } from '../../../../src/store/revlog/log-view.ts';
-import { confStateJson, decodeMetaIndex, encodeMetaIndex, parseConfState } from '../../../../src/store/revlog/meta.ts';
+import { LogBackendView, type BucketEntrySource } from '../../../../src/store/revlog/log-view.ts';
+import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from '../../../../src/store/revlog/meta.ts';
 
 const confState = { voters: [1n, 2n ** 64n - 1n], learners: [3n], votersOutgoing: [], learnersNext: [4n], autoLeave: true };
 type Entry = [Uint8Array, Uint8Array];
 
 /** A backend that has nothing but small buckets, of which it gives two entries at a time. */
-class Buckets implements ViewedBackend {
+class Buckets implements BucketEntrySource {
   consistentIndex = 7;
   consistentTerm = 2;
-  confState: ViewedBackend['confState'] = confState;
+  confState: BucketEntrySource['confState'] = confState;
   readonly content = new Map<BucketName, Map<string, string>>();
-  readonly views: LogView[] = [];
+  readonly views: LogBackendView[] = [];
 
   entries(bucket: BucketName): Entry[] {
     return [...(this.content.get(bucket) ?? [])].sort(([a], [b]) => (a < b ? -1 : 1)).map(([k, v]) => [Buffer.from(k), Buffer.from(v)]);
@@ -29,13 +29,13 @@ class Buckets implements ViewedBackend {
     const map = this.content.get(bucket) ?? new Map<string, string>();
     this.content.set(bucket, map);
     const former = map.get(key);
-    for (const v of this.views) v.keepEntry(bucketNumber(bucket), Buffer.from(key), former === undefined ? undefined : Buffer.from(former));
+    for (const v of this.views) v.keepEntry(bucketNameToNumber(bucket), Buffer.from(key), former === undefined ? undefined : Buffer.from(former));
     if (value === undefined) map.delete(key);
     else map.set(key, value);
   }
 }
 
-function viewOf(backend: Buckets): { view: LogView; held: { releases: number; gone: number; wasRead: boolean } } {
+function viewOf(backend: Buckets): { view: LogBackendView; held: { releases: number; gone: number; wasRead: boolean } } {
   const held = { releases: 0, gone: 0, wasRead: false };
   const snapshot = {
     expired: false,
@@ -44,7 +44,7 @@ function viewOf(backend: Buckets): { view: LogView; held: { releases: number; go
     },
     release: () => void held.releases++,
   } as unknown as LogSnapshot;
-  const view = new LogView(
+  const view = new LogBackendView(
     backend,
     () => ({}) as LogScan,
     snapshot,
@@ -57,7 +57,7 @@ function viewOf(backend: Buckets): { view: LogView; held: { releases: number; go
 const plain = (list: readonly Entry[]): string[] =>
   list.map(([k, v]) => `${Buffer.from(k).toString()}=${Buffer.from(v).toString('latin1')}`);
 
-function sliced(view: LogView, bucket: BucketName): string[] {
+function sliced(view: LogBackendView, bucket: BucketName): string[] {
   const out: string[] = [];
   for (let from: Uint8Array | undefined = Buffer.alloc(0); from !== undefined;) {
     const part = view.entriesFrom(bucket, from, 100);
@@ -71,7 +71,7 @@ describe('a view', () => {
   it('shows entries as they were, whole and in slices', () => {
     const random = new SeededRandom(2);
     const backend = new Buckets();
-    const taken: { view: LogView; expected: Record<string, string[]> }[] = [];
+    const taken: { view: LogBackendView; expected: Record<string, string[]> }[] = [];
     const buckets = ['auth', 'lease', 'members'] as const;
     for (let i = 0; i < 400; i++) {
       const bucket = buckets[random.u32() % 3] as BucketName;
@@ -98,7 +98,7 @@ describe('a view', () => {
     backend.confState = undefined;
     const own = [
       'a=1',
-      `confState=${confStateJson(confState).toString()}`,
+      `confState=${encodeConfStateJson(confState).toString()}`,
       'consistent_index=\0\0\0\0\0\0\0\x07',
       'storageVersion=3.6.0',
       'term=\0\0\0\0\0\0\0\x02',
@@ -125,15 +125,15 @@ describe('a view', () => {
 
 it('the configuration is written as etcd writes it, and read with ids beyond what JSON holds', () => {
   const text = '{"voters":[1,18446744073709551615],"learners":[3],"learners_next":[4],"auto_leave":true}';
-  expect(confStateJson(confState).toString()).toBe(text);
-  expect(parseConfState(Buffer.from(text))).toEqual(confState);
-  expect(parseConfState(Buffer.from('{ "voters" : [ 5 , 6 ], "voters_outgoing":[7], "auto_leave" : false }'))).toEqual({
+  expect(encodeConfStateJson(confState).toString()).toBe(text);
+  expect(parseConfStateJson(Buffer.from(text))).toEqual(confState);
+  expect(parseConfStateJson(Buffer.from('{ "voters" : [ 5 , 6 ], "voters_outgoing":[7], "auto_leave" : false }'))).toEqual({
     voters: [5n, 6n],
     learners: [],
     votersOutgoing: [7n],
     learnersNext: [],
     autoLeave: false,
   });
-  expect(parseConfState(Buffer.from('{"voters":[]}'))).toMatchObject({ voters: [], autoLeave: false });
+  expect(parseConfStateJson(Buffer.from('{"voters":[]}'))).toMatchObject({ voters: [], autoLeave: false });
   expect([encodeMetaIndex(2 ** 40).toString('hex'), decodeMetaIndex(encodeMetaIndex(2 ** 40))]).toEqual(['0000010000000000', 2 ** 40]);
 });

@@ -4,7 +4,7 @@ import type { Log } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { keyValueFields } from '../../../../src/store/revlog/format.ts';
+import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
@@ -38,7 +38,7 @@ function modelOf(backend: LogBackend): Model {
   const model = new Model();
   const scan = backend.scan(0, Infinity);
   for (let r = scan.next(); r !== undefined; r = scan.next()) {
-    const { key, lease } = keyValueFields(r.value);
+    const { key, lease } = readKeyValueFields(r.value);
     model.apply({
       kind: 'write',
       main: r.main,

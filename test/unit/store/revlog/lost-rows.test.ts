@@ -1,9 +1,9 @@
 // A lost sector reads as zeros, which name no row. Scans report it as soon as one row in it is needed, and the store finds out which ones they are.
 import { beforeEach, expect, it } from 'vitest';
-import { CorruptError, type RowScan } from '../../../../src/store/backend.ts';
-import { recordHeader, recordType } from '../../../../src/store/revlog/format.ts';
+import { StoreCorruptError, type RowScan } from '../../../../src/store/backend.ts';
+import { recordHeaderBytes, revlogRecordType } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { repairStored } from '../../../../src/store/revlog/row-repair.ts';
+import { repairRowOffline } from '../../../../src/store/revlog/row-repair.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle, turns } from './harness.ts';
@@ -54,7 +54,7 @@ function records(): Place[] {
   file.close();
   const list: Place[] = [];
   for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-    list.push({ type: b[at + 8] as number, main: b.readUInt32BE(at + recordHeader + 4), at, end: at + b.readUInt32LE(at + 4) });
+    list.push({ type: b[at + 8] as number, main: b.readUInt32BE(at + recordHeaderBytes + 4), at, end: at + b.readUInt32LE(at + 4) });
   return list;
 }
 
@@ -74,7 +74,7 @@ function mainsOf(scan: RowScan): number[] {
 function repairAll(backend: LogBackend): number[] {
   const repaired = new Set<number>();
   for (let round = 0; round < 500; round++) {
-    const errors: CorruptError[] = [];
+    const errors: StoreCorruptError[] = [];
     mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }));
     if (errors.length === 0) return [...repaired].sort((a, b) => a - b);
     for (const met of errors)
@@ -106,23 +106,23 @@ it('a sector that begins with dead rows hides no others', () => {
       .slice(0, 2)
       .every((r) => isDead(r.main)),
   ) as number;
-  const lost = rows(from).flatMap((r) => (r.type === recordType.put && !isDead(r.main) ? [r.main] : []));
+  const lost = rows(from).flatMap((r) => (r.type === revlogRecordType.put && !isDead(r.main) ? [r.main] : []));
   expect(lost.length).toBeGreaterThan(5);
   overwrite(from, Buffer.alloc(sector));
   const backend = open(disk, clock, { ...sizes, verify: false });
-  expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(CorruptError);
+  expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(StoreCorruptError);
   // Where the wanted revisions begin within the sector.
-  expect(() => mainsOf(backend.scan(lost[2] as number, Infinity))).toThrow(CorruptError);
+  expect(() => mainsOf(backend.scan(lost[2] as number, Infinity))).toThrow(StoreCorruptError);
   expect(repairAll(backend)).toEqual(lost);
   expect(mainsOf(backend.scan(0, Infinity))).toEqual(mainsOf(other.scan(0, Infinity)));
   backend.abandon();
 });
 
 it('a damaged record that is no row costs nothing', () => {
-  const commit = records().filter((r) => r.type === recordType.commit)[1] as Place;
+  const commit = records().filter((r) => r.type === revlogRecordType.commit)[1] as Place;
   overwrite(commit.at + 40, Buffer.of(0xaa));
   const backend = open(disk, clock, { ...sizes, verify: false });
-  expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(CorruptError);
+  expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(StoreCorruptError);
   expect(repairAll(backend)).toEqual([]);
   expect(mainsOf(backend.scan(0, Infinity))).toEqual(mainsOf(other.scan(0, Infinity)));
   backend.abandon();
@@ -139,10 +139,10 @@ it('a row that the start could not read is repaired before the next one', () => 
   overwrite(row.end - 20, Buffer.of(0xaa));
   for (const name of disk.list(dir).filter((n) => n.startsWith('index'))) disk.unlink(`${dir}/${name}`);
   const damaged = open(disk, clock, { ...sizes, verify: false, opensDamaged: true });
-  const [error] = damaged.damagedAtOpen as [CorruptError];
+  const [error] = damaged.damagedAtOpen as [StoreCorruptError];
   damaged.abandon();
-  expect(repairStored(disk, error, other.rowCopy({ main: 93, sub: 0 }) as Uint8Array)).toBe(false);
-  expect(repairStored(disk, error, other.rowCopy({ main: 90, sub: 0 }) as Uint8Array)).toBe(true);
+  expect(repairRowOffline(disk, error, other.rowCopy({ main: 93, sub: 0 }) as Uint8Array)).toBe(false);
+  expect(repairRowOffline(disk, error, other.rowCopy({ main: 90, sub: 0 }) as Uint8Array)).toBe(true);
   const backend = open(disk, clock, sizes);
   expect(mainsOf(backend.scan(0, Infinity))).toEqual(mainsOf(other.scan(0, Infinity)));
   backend.abandon();

@@ -1,11 +1,11 @@
 // A revision log without a backend: its files, the pages that say what is dead, and the rows that were put into it.
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { PageStore } from '../../../../src/store/index/page-store.ts';
-import { encodeHeader, encodeRow, rowRecordBytes } from '../../../../src/store/revlog/format.ts';
-import { LogFile, logStart } from '../../../../src/store/revlog/log-file.ts';
-import { LogStore } from '../../../../src/store/revlog/log-store.ts';
-import { SegmentReaders } from '../../../../src/store/revlog/segment-readers.ts';
+import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
+import { encodeSegmentHeader, encodeRowRecord, rowRecordBytes } from '../../../../src/store/revlog/format.ts';
+import { LogSegmentFile, logStartPosition } from '../../../../src/store/revlog/log-file.ts';
+import { SegmentStore } from '../../../../src/store/revlog/log-store.ts';
+import { SegmentReaderPool } from '../../../../src/store/revlog/segment-readers.ts';
 
 export interface Row {
   readonly segment: number;
@@ -16,22 +16,22 @@ export interface Row {
   readonly kv: Buffer;
 }
 
-export const headerOf = (first: number, last = first, generation = 0): LogFile['header'] => ({
+export const headerOf = (first: number, last = first, generation = 0): LogSegmentFile['header'] => ({
   first,
   last,
   generation,
-  before: logStart,
+  before: logStartPosition,
   commitsBefore: 0,
-  deadAsOf: logStart,
+  deadAsOf: logStartPosition,
 });
 
 /** A log with its own writer: rows are in memory until `write`, and in a finished file behind `roll`. */
 export class MadeLog {
   readonly disk = new MemoryDisk({ defer: (fn) => fn() });
-  readonly readers = new SegmentReaders(this.disk);
-  readonly gone: LogFile[] = [];
-  readonly store = new LogStore(
-    PageStore.create({ disk: this.disk, path: '/index.pages', cacheBytes: 1 << 20 }),
+  readonly readers = new SegmentReaderPool(this.disk);
+  readonly gone: LogSegmentFile[] = [];
+  readonly store = new SegmentStore(
+    IndexPageStore.create({ disk: this.disk, path: '/index.pages', cacheBytes: 1 << 20 }),
     (f) => void this.gone.push(f),
   );
   readonly rows: Row[] = [];
@@ -41,9 +41,9 @@ export class MadeLog {
   }
 
   #begin(segment: number): void {
-    const file = LogFile.create(this.disk, '', headerOf(segment));
+    const file = LogSegmentFile.create(this.disk, '', headerOf(segment));
     this.store.addTail(file);
-    this.store.appendRecord(encodeHeader(file.header));
+    this.store.appendRecord(encodeSegmentHeader(file.header));
   }
 
   add(main: number, sub: number, bytes: number): void {
@@ -53,7 +53,7 @@ export class MadeLog {
     const size = rowRecordBytes(false, bytes);
     const offset = tail.end;
     const at = store.reserve(size);
-    encodeRow(store.chunk!.bytes, at, size, main, sub, false, kv);
+    encodeRowRecord(store.chunk!.bytes, at, size, main, sub, false, kv);
     tail.noteRow(main, sub, offset, size);
     this.rows.push({ segment: tail.first, offset, size, main, sub, kv });
   }

@@ -1,7 +1,7 @@
 // Raft's configuration as etcd writes it into its store: ids are numbers of 64 bits, and empty lists are left out.
 import { expect, it } from 'vitest';
 import type { ConfState } from '../../../../src/raft/types.ts';
-import { confStateJson, decodeMetaIndex, encodeMetaIndex, parseConfState } from '../../../../src/store/revlog/meta.ts';
+import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from '../../../../src/store/revlog/meta.ts';
 
 const none: ConfState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 
@@ -13,9 +13,9 @@ it.each<[string, ConfState]>([
     { voters: [1n], learners: [2n], votersOutgoing: [3n], learnersNext: [4n, 5n], autoLeave: true },
   ],
 ])('%s', (json, confState) => {
-  expect(confStateJson(confState).toString()).toBe(json);
-  expect(parseConfState(Buffer.from(json))).toEqual(confState);
-  expect(parseConfState(Buffer.from(json.replace(/[[\]:,]/g, ' $& ')))).toEqual(confState);
+  expect(encodeConfStateJson(confState).toString()).toBe(json);
+  expect(parseConfStateJson(Buffer.from(json))).toEqual(confState);
+  expect(parseConfStateJson(Buffer.from(json.replace(/[[\]:,]/g, ' $& ')))).toEqual(confState);
 });
 
 it('positions in the log are eight bytes, the highest first', () => {

@@ -3,10 +3,10 @@ import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { CorruptError } from '../../../../src/store/backend.ts';
+import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { BackendFormatError, NewerFormatError } from '../../../../src/store/revlog/format-error.ts';
-import { formatVersion, headerRecordBytes, recordHeader, recordType, sealRecord } from '../../../../src/store/revlog/format.ts';
+import { revlogFormatVersion, headerRecordBytes, recordHeaderBytes, revlogRecordType, writeRecordHeader } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
@@ -74,13 +74,13 @@ async function built(clock: FakeClock): Promise<MemoryDisk> {
 describe('a store of a later format', () => {
   /** As a later version might write it: another number in front, and nothing else that this one would have to know. */
   function later(b: Buffer, how: 'our checksum' | 'another checksum'): void {
-    b.writeUInt32LE(formatVersion + 1, recordHeader + 8);
-    sealRecord(b, 0, headerRecordBytes, recordType.header);
+    b.writeUInt32LE(revlogFormatVersion + 1, recordHeaderBytes + 8);
+    writeRecordHeader(b, 0, headerRecordBytes, revlogRecordType.header);
     if (how === 'another checksum') b.writeUInt32LE(0x12345678, 0);
     for (let at = b.indexOf('TSCOMMIT'); at >= 0; at = b.indexOf('TSCOMMIT', at + 1)) {
       b.write('TSCOMMI2', at);
-      const start = at - recordHeader;
-      sealRecord(b, start, b.readUInt32LE(start + 4), recordType.commit);
+      const start = at - recordHeaderBytes;
+      writeRecordHeader(b, start, b.readUInt32LE(start + 4), revlogRecordType.commit);
     }
   }
 
@@ -113,9 +113,9 @@ describe('a store of a later format', () => {
     const { clock, disk } = await written(300);
     const name = disk.list(dir).find((n) => n.endsWith('.seg')) as string;
     const b = filesOf(disk).get(name) as Buffer;
-    b[recordHeader + 8] = 3;
+    b[recordHeaderBytes + 8] = 3;
     put(disk, name, b);
-    expect(() => open(disk, clock)).toThrow(CorruptError);
+    expect(() => open(disk, clock)).toThrow(StoreCorruptError);
   });
 });
 
@@ -140,7 +140,7 @@ describe('a store that was just built', () => {
         b[at] = (b[at] as number) ^ (1 << (n & 7));
         put(again, name, b);
         const before = contentOf(again);
-        expect(() => open(again, clock), `byte ${at}`).toThrow(CorruptError);
+        expect(() => open(again, clock), `byte ${at}`).toThrow(StoreCorruptError);
         expect(contentOf(again), `byte ${at}`).toEqual(before);
       }
   });

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { eachKill } from '../../../../src/store/revlog/format.ts';
-import { PendingKills } from '../../../../src/store/revlog/pending-kills.ts';
+import { forEachKilledRevision } from '../../../../src/store/revlog/format.ts';
+import { KillRecordBuffer } from '../../../../src/store/revlog/pending-kills.ts';
 
 it('what died is gathered for one record, up to its size, and forgotten with it', () => {
-  const kills = new PendingKills();
+  const kills = new KillRecordBuffer();
   expect(kills.take()).toBeUndefined();
   const added: number[][] = [];
   while (!kills.isFull) {
@@ -15,7 +15,7 @@ it('what died is gathered for one record, up to its size, and forgotten with it'
   kills.each((main, sub) => seen.push([main, sub]));
   expect(seen).toEqual(added);
   seen.length = 0;
-  eachKill(kills.take() ?? Buffer.alloc(0), 0, (main, sub) => seen.push([main, sub]));
+  forEachKilledRevision(kills.take() ?? Buffer.alloc(0), 0, (main, sub) => seen.push([main, sub]));
   expect(seen).toEqual(added);
   kills.each(() => expect.unreachable());
   expect([kills.isFull, kills.take()]).toEqual([false, undefined]);

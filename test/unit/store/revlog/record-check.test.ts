@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { encodeRow, recordType, rowRecordBytes, sealRecord } from '../../../../src/store/revlog/format.ts';
-import { RecordCheck } from '../../../../src/store/revlog/record-check.ts';
+import { encodeRowRecord, revlogRecordType, rowRecordBytes, writeRecordHeader } from '../../../../src/store/revlog/format.ts';
+import { SegmentRecordVerifier } from '../../../../src/store/revlog/record-check.ts';
 
 /** Two rows and the shortest record there is. */
 function records(value = Buffer.from('a value of some bytes')): Buffer {
   const size = rowRecordBytes(false, value.length);
   const b = Buffer.alloc(2 * size + 12);
-  encodeRow(b, 0, size, 7, 0, false, value);
-  encodeRow(b, size, size, 8, 0, false, value);
-  sealRecord(b, 2 * size, 12, recordType.kills);
+  encodeRowRecord(b, 0, size, 7, 0, false, value);
+  encodeRowRecord(b, size, size, 8, 0, false, value);
+  writeRecordHeader(b, 2 * size, 12, revlogRecordType.kills);
   return b;
 }
 
-function check(b: Buffer, chunkBytes: number): RecordCheck {
-  const found = new RecordCheck();
+function check(b: Buffer, chunkBytes: number): SegmentRecordVerifier {
+  const found = new SegmentRecordVerifier();
   for (let at = 0; at < b.length; at += chunkBytes) found.push(b.subarray(at, at + chunkBytes));
   return found;
 }

@@ -1,6 +1,6 @@
 // Which segments are rewritten, at the borders of each rule.
 import { expect, it } from 'vitest';
-import { nextRewrite, type RewriteCandidate, rewriteGroups } from '../../../../src/store/revlog/rewrite-groups.ts';
+import { chooseNextRewrite, type RewriteCandidate, planRewriteGroups } from '../../../../src/store/revlog/rewrite-groups.ts';
 
 const segmentBytes = 6400;
 /** Files with these numbers of bytes in all, and dead. */
@@ -8,7 +8,7 @@ const files = (...sizes: readonly (readonly [end: number, dead: number])[]): Rew
   sizes.map(([end, deadBytes], i) => ({ first: i + 1, last: i + 1, sealed: true, end, rowBytes: end, deadBytes }));
 /** Numbers of the files in each group. */
 const groupsOf = (list: readonly RewriteCandidate[], share = 0.5, before = Infinity): number[][] =>
-  rewriteGroups(list, { segmentBytes, share, before }, () => false).map((group) => group.map((f) => f.first));
+  planRewriteGroups(list, { segmentBytes, share, before }, () => false).map((group) => group.map((f) => f.first));
 
 it.each<[string, readonly (readonly [number, number])[], number[][]]>([
   ['half of a segment is dead', [[6400, 3200]], [[1]]],
@@ -71,11 +71,11 @@ it('only segments before a given one, and with any dead byte for a defragmentati
 it('on a full disk none without dead rows, for that gives nothing back', () => {
   const small = files([300, 0], [400, 100], [500, 300]);
   const spare = segmentBytes / 4;
-  expect(nextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
+  expect(chooseNextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
   // Of the two with dead rows the one with less to copy.
-  expect(nextRewrite([small], segmentBytes, 799 + spare)).toEqual({ files: [small[2]], needed: 200 + spare });
-  expect(nextRewrite([small], segmentBytes, 200 + spare).files).toEqual([small[2]]);
-  expect(nextRewrite([small], segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
-  expect(nextRewrite([small.slice(0, 1)], segmentBytes, 0)).toEqual({ files: undefined, needed: 300 + spare });
-  expect(nextRewrite([], segmentBytes, spare)).toEqual({ files: [], needed: spare });
+  expect(chooseNextRewrite([small], segmentBytes, 799 + spare)).toEqual({ files: [small[2]], needed: 200 + spare });
+  expect(chooseNextRewrite([small], segmentBytes, 200 + spare).files).toEqual([small[2]]);
+  expect(chooseNextRewrite([small], segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
+  expect(chooseNextRewrite([small.slice(0, 1)], segmentBytes, 0)).toEqual({ files: undefined, needed: 300 + spare });
+  expect(chooseNextRewrite([], segmentBytes, spare)).toEqual({ files: [], needed: spare });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { backgroundShare, nextRewrite, type RewriteCandidate, rewriteGroups } from '../../../../src/store/revlog/rewrite-groups.ts';
+import { rewriteDeadShareThreshold, chooseNextRewrite, type RewriteCandidate, planRewriteGroups } from '../../../../src/store/revlog/rewrite-groups.ts';
 
 const segmentBytes = 6400;
 let next = 1;
@@ -20,17 +20,17 @@ describe('what is rewritten', () => {
       file(6400, 6400),
       file(6400, 6400, { sealed: false }),
     ];
-    expect(rewriteGroups(files, limits, none)).toEqual([[files[0], files[1]], [files[4]]]);
-    expect(rewriteGroups(files, { ...limits, before: files[1]!.last }, none)).toEqual([[files[0]]]);
-    expect(rewriteGroups(files, limits, (f) => f === files[0])).toEqual([[files[1], files[2]], [files[4]]]);
+    expect(planRewriteGroups(files, limits, none)).toEqual([[files[0], files[1]], [files[4]]]);
+    expect(planRewriteGroups(files, { ...limits, before: files[1]!.last }, none)).toEqual([[files[0]]]);
+    expect(planRewriteGroups(files, limits, (f) => f === files[0])).toEqual([[files[1], files[2]], [files[4]]]);
   });
 
   it('all with dead bytes when somebody asks, and small ones when there are many', () => {
     const files = [file(6400, 1), file(6400, 0), file(6400, 6000)];
-    expect(rewriteGroups(files, { ...limits, share: 0 }, none)).toEqual([[files[0]], [files[2]]]);
+    expect(planRewriteGroups(files, { ...limits, share: 0 }, none)).toEqual([[files[0]], [files[2]]]);
     const small = Array.from({ length: 8 }, () => file(100, 0));
-    expect(rewriteGroups(small, limits, none)).toEqual([small]);
-    expect(rewriteGroups(small.slice(1), limits, none)).toEqual([]);
+    expect(planRewriteGroups(small, limits, none)).toEqual([small]);
+    expect(planRewriteGroups(small.slice(1), limits, none)).toEqual([]);
   });
 });
 
@@ -39,15 +39,15 @@ describe('when a segment is worth it', () => {
   const equally = (count: number, bytes: number): RewriteCandidate[] => dead(...Array.from({ length: count }, () => bytes));
 
   it('half of it is dead, as long as dead rows take up to 16 segments or a tenth of the log', () => {
-    expect(backgroundShare(equally(32, 3200), segmentBytes, none)).toBe(0.5);
-    expect(backgroundShare(equally(400, 640), segmentBytes, none)).toBe(0.5);
+    expect(rewriteDeadShareThreshold(equally(32, 3200), segmentBytes, none)).toBe(0.5);
+    expect(rewriteDeadShareThreshold(equally(400, 640), segmentBytes, none)).toBe(0.5);
   });
 
   it('above that it is enough to have the most dead rows', () => {
     const files = [...equally(398, 650), ...dead(1300, 2600)];
-    expect(backgroundShare(files, segmentBytes, none)).toBe(2600 / 6500);
-    expect(backgroundShare([...files, ...dead(1950, 1950)], segmentBytes, none)).toBe(1950 / 6500);
-    expect(backgroundShare(files, segmentBytes, (f) => f.deadBytes > 650)).toBe(0.5);
+    expect(rewriteDeadShareThreshold(files, segmentBytes, none)).toBe(2600 / 6500);
+    expect(rewriteDeadShareThreshold([...files, ...dead(1950, 1950)], segmentBytes, none)).toBe(1950 / 6500);
+    expect(rewriteDeadShareThreshold(files, segmentBytes, (f) => f.deadBytes > 650)).toBe(0.5);
   });
 });
 
@@ -56,14 +56,14 @@ describe('the order', () => {
   const spare = segmentBytes / 4;
 
   it('is that of the log while there is room', () => {
-    expect(nextRewrite(groups, segmentBytes, 4200 + spare)).toEqual({ files: groups[0], needed: 4200 + spare });
+    expect(chooseNextRewrite(groups, segmentBytes, 4200 + spare)).toEqual({ files: groups[0], needed: 4200 + spare });
   });
   it('begins with what takes least when the disk is nearly full', () => {
-    expect(nextRewrite(groups, segmentBytes, 4199 + spare).files).toEqual(groups[1]);
-    expect(nextRewrite(groups, segmentBytes, 200 + spare).files).toEqual(groups[1]);
-    expect(nextRewrite(groups.slice(0, 1), segmentBytes, 1000 + spare).files).toEqual([groups[0]![1]]);
+    expect(chooseNextRewrite(groups, segmentBytes, 4199 + spare).files).toEqual(groups[1]);
+    expect(chooseNextRewrite(groups, segmentBytes, 200 + spare).files).toEqual(groups[1]);
+    expect(chooseNextRewrite(groups.slice(0, 1), segmentBytes, 1000 + spare).files).toEqual([groups[0]![1]]);
   });
   it('leaves room for commits', () => {
-    expect(nextRewrite(groups, segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
+    expect(chooseNextRewrite(groups, segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
   });
 });

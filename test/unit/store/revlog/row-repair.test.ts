@@ -1,10 +1,10 @@
 // A damaged row gets the copy of another member, byte for byte; a copy of anything else changes nothing.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { CorruptError, type Version } from '../../../../src/store/backend.ts';
-import { recordHeader } from '../../../../src/store/revlog/format.ts';
+import { StoreCorruptError, type StoredVersion } from '../../../../src/store/backend.ts';
+import { recordHeaderBytes } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import type { RepairResult } from '../../../../src/store/revlog/row-repair.ts';
+import type { RowRepairResult } from '../../../../src/store/revlog/row-repair.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle, turns } from './harness.ts';
@@ -61,23 +61,23 @@ function placeOf(main: number): { path: string; offset: number; size: number } {
     const path = `${dir}/${name}`;
     const b = contentOf(path);
     for (let at = 0; at < b.length; at += b.readUInt32LE(at + 4))
-      if (b[at + 8] === 1 && b.readUInt32BE(at + recordHeader + 4) === main) return { path, offset: at, size: b.readUInt32LE(at + 4) };
+      if (b[at + 8] === 1 && b.readUInt32BE(at + recordHeaderBytes + 4) === main) return { path, offset: at, size: b.readUInt32LE(at + 4) };
   }
   throw new Error(`no row ${main}`);
 }
 
-function readError(backend: LogBackend, main: number): CorruptError | undefined {
+function readError(backend: LogBackend, main: number): StoreCorruptError | undefined {
   try {
-    backend.read(backend.visible(keyOf(main), main) as Version);
+    backend.read(backend.visible(keyOf(main), main) as StoredVersion);
     return undefined;
   } catch (error) {
-    if (error instanceof CorruptError) return error;
+    if (error instanceof StoreCorruptError) return error;
     throw error;
   }
 }
 
-function repair(backend: LogBackend, error: CorruptError, copy: Uint8Array): RepairResult | undefined {
-  let result: RepairResult | undefined;
+function repair(backend: LogBackend, error: StoreCorruptError, copy: Uint8Array): RowRepairResult | undefined {
+  let result: RowRepairResult | undefined;
   backend.repairRow(error, copy, (r) => (result = r));
   while (result === undefined && clock.step(0));
   return result;
@@ -149,7 +149,7 @@ it.each([
     expect(lost.length).toBeGreaterThan(3);
     expect(lost).toContain(20);
     for (const main of lost) {
-      const error = readError(backend, main) as CorruptError;
+      const error = readError(backend, main) as StoreCorruptError;
       expect(repair(backend, error, other.rowCopy({ main, sub: 0 }) as Uint8Array)).toBe('repaired');
     }
     const rows = backend.scan(0, 60);
@@ -168,7 +168,7 @@ it('a store that has no such file any more, or is closed, takes no copy', async 
   await fill(disk, false);
   const backend = open(disk, clock);
   const copy = backend.rowCopy({ main: 20, sub: 0 }) as Uint8Array;
-  const error = new CorruptError({ path: 'else.seg', offset: 0, what: 'x', revision: { main: 20, sub: 0 } });
+  const error = new StoreCorruptError({ path: 'else.seg', offset: 0, what: 'x', revision: { main: 20, sub: 0 } });
   expect(repair(backend, error, copy)).toBe('gone');
   expect(backend.rowCopy({ main: last + 1, sub: 0 })).toBeUndefined();
   backend.abandon();
@@ -183,9 +183,9 @@ it('a disk that refuses to open the file ends nothing: the row is repaired later
   const whole = open(disk, clock);
   const copy = whole.rowCopy({ main: 20, sub: 0 }) as Uint8Array;
   whole.abandon();
-  change(path, offset + recordHeader + 20, Buffer.of(0xff));
+  change(path, offset + recordHeaderBytes + 20, Buffer.of(0xff));
   const backend = open(disk, clock);
-  const error = readError(backend, 20) as CorruptError;
+  const error = readError(backend, 20) as StoreCorruptError;
   disk.fault = (op, where) => (op === 'open' && where === path ? 'EMFILE' : undefined);
   expect(repair(backend, error, copy)).toBe('failed');
   disk.fault = () => undefined;

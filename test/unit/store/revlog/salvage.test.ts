@@ -1,14 +1,14 @@
 // What the bytes of a damaged row still tell, and where the log goes on behind it.
 import { describe, expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { encodeRow, rowRecordBytes } from '../../../../src/store/revlog/format.ts';
+import { encodeRowRecord, rowRecordBytes } from '../../../../src/store/revlog/format.ts';
 import { RowDirectory } from '../../../../src/store/revlog/log-file.ts';
-import { damagedRow, nextSound, soundRow } from '../../../../src/store/revlog/salvage.ts';
+import { identifyCorruptRow, findNextIntactRecord, findIntactRow } from '../../../../src/store/revlog/salvage.ts';
 
 function recordOf(main: number, sub: number, key: string, value: Uint8Array = Buffer.alloc(0), tombstone = false): Buffer {
   const kv = KeyValue.encode({ ...KeyValue.create(), key: Buffer.from(key), value });
   const b = Buffer.alloc(rowRecordBytes(tombstone, kv.length));
-  encodeRow(b, 0, b.length, main, sub, tombstone, kv);
+  encodeRowRecord(b, 0, b.length, main, sub, tombstone, kv);
   return b;
 }
 const all = { from: 0, to: Infinity };
@@ -18,7 +18,7 @@ describe('a damaged row', () => {
     for (const tombstone of [false, true]) {
       const b = Buffer.concat([Buffer.alloc(3), recordOf(2 ** 33, 4, key, Buffer.alloc(50), tombstone)]);
       b[b.length - 1] = 0xff;
-      expect(damagedRow(b, 3, all)).toEqual({ revision: { main: 2 ** 33, sub: 4 }, key: new Uint8Array(Buffer.from(key)) });
+      expect(identifyCorruptRow(b, 3, all)).toEqual({ revision: { main: 2 ** 33, sub: 4 }, key: new Uint8Array(Buffer.from(key)) });
     }
   });
 
@@ -30,18 +30,18 @@ describe('a damaged row', () => {
       [11, 20, false],
       [0, 9, false],
     ] as const)
-      expect(damagedRow(b, 0, { from, to }).revision !== undefined).toBe(is);
+      expect(identifyCorruptRow(b, 0, { from, to }).revision !== undefined).toBe(is);
     for (const [at, byte] of [
       [8, 3],
       [20, 0x60],
     ] as const) {
       const bad = Buffer.from(b);
       bad[at] = byte;
-      expect(damagedRow(bad, 0, all).revision, 'the checksum tells one wrong byte').toEqual({ main: 10, sub: 4 });
+      expect(identifyCorruptRow(bad, 0, all).revision, 'the checksum tells one wrong byte').toEqual({ main: 10, sub: 4 });
       bad.writeUInt32LE(0, 0);
-      expect(damagedRow(bad, 0, all)).toEqual(unknown);
+      expect(identifyCorruptRow(bad, 0, all)).toEqual(unknown);
     }
-    expect(damagedRow(b.subarray(0, 28), 0, all)).toEqual(unknown);
+    expect(identifyCorruptRow(b.subarray(0, 28), 0, all)).toEqual(unknown);
     // Its key may be lost, or reach beyond what there is.
     for (const [at, byte] of [
       [29, 0x12],
@@ -51,7 +51,7 @@ describe('a damaged row', () => {
       const bad = Buffer.from(b);
       bad[at] = byte;
       bad.writeUInt32LE(0, 0);
-      expect(damagedRow(bad, 0, all)).toEqual({ revision: { main: 10, sub: 4 }, key: undefined });
+      expect(identifyCorruptRow(bad, 0, all)).toEqual({ revision: { main: 10, sub: 4 }, key: undefined });
     }
   });
 });
@@ -62,11 +62,11 @@ it('a whole row is found in a stretch by its revision, also behind damage', () =
   const quoted = recordOf(7, 0, 'd', Buffer.concat([Buffer.alloc(20), (rows[2] as Buffer).subarray(12, 29)]));
   const b = Buffer.concat([Buffer.alloc(7, 1), quoted, ...rows]);
   const at = 7 + quoted.length;
-  expect([soundRow(b, 7, 0), soundRow(b, 5, 0), soundRow(b, 6, 0)]).toEqual([7, at, b.length - (rows[2] as Buffer).length]);
-  expect([soundRow(b, 6, 1), soundRow(b, 8, 0)]).toEqual([-1, -1]);
+  expect([findIntactRow(b, 7, 0), findIntactRow(b, 5, 0), findIntactRow(b, 6, 0)]).toEqual([7, at, b.length - (rows[2] as Buffer).length]);
+  expect([findIntactRow(b, 6, 1), findIntactRow(b, 8, 0)]).toEqual([-1, -1]);
   b[b.length - 1] = 9;
-  expect(soundRow(b, 6, 0)).toBe(-1);
-  expect(soundRow((rows[0] as Buffer).subarray(12), 5, 0)).toBe(-1);
+  expect(findIntactRow(b, 6, 0)).toBe(-1);
+  expect(findIntactRow((rows[0] as Buffer).subarray(12), 5, 0)).toBe(-1);
 });
 
 describe('behind a damaged record', () => {
@@ -74,7 +74,7 @@ describe('behind a damaged record', () => {
   const offsets = rows.map((_, i) => rows.slice(0, i).reduce((sum, r) => sum + r.length, 0));
   const whole = Buffer.concat(rows);
   const next = (b: Buffer, damaged: number, directory = new RowDirectory(), isOwn?: () => boolean): number =>
-    nextSound((from, to) => b.subarray(from, to), directory, damaged, b.length, isOwn);
+    findNextIntactRecord((from, to) => b.subarray(from, to), directory, damaged, b.length, isOwn);
 
   it('the next one follows, by its length or when that is wrong by its bytes', () => {
     for (const [i, offset] of offsets.entries()) {
@@ -125,6 +125,6 @@ it('the search behind a damaged row does not checksum its value again and again,
     bytesRead += to - from;
     return log.subarray(from, to);
   };
-  expect(nextSound(read, new RowDirectory(), 0, log.length)).toBe(damaged.length);
+  expect(findNextIntactRecord(read, new RowDirectory(), 0, log.length)).toBe(damaged.length);
   expect(bytesRead).toBeLessThan(2 * log.length);
 });

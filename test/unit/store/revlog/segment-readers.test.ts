@@ -1,7 +1,7 @@
 // Finished segments share a few descriptors: those that are read stay open, and a process that has no more is no reason to fail.
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
-import { SegmentReaders } from '../../../../src/store/revlog/segment-readers.ts';
+import { SegmentReaderPool } from '../../../../src/store/revlog/segment-readers.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
 /** Files 0 … 9, each of which holds its number, and the names of those that are open. */
@@ -21,7 +21,7 @@ function makeDisk(): { disk: FaultyDisk; open: string[]; opened: string[] } {
 
 it('so many are open at a time, and those that are read stay', () => {
   const { disk, open, opened } = makeDisk();
-  const readers = new SegmentReaders(disk, 3);
+  const readers = new SegmentReaderPool(disk, 3);
   const files = Array.from({ length: 10 }, (_, i) => readers.reader(`/${i}`));
   expect(open).toEqual([]);
   const read = (i: number): number => {
@@ -49,7 +49,7 @@ it('so many are open at a time, and those that are read stay', () => {
 
 it('another one is closed when the process has no descriptor left, and other errors are told', () => {
   const { disk, open } = makeDisk();
-  const readers = new SegmentReaders(disk);
+  const readers = new SegmentReaderPool(disk);
   const files = Array.from({ length: 6 }, (_, i) => readers.reader(`/${i}`));
   for (const code of ['EMFILE', 'ENFILE']) {
     disk.fault = (op) => (op === 'open' && open.length >= 2 ? code : undefined);
@@ -66,7 +66,7 @@ it('another one is closed when the process has no descriptor left, and other err
 
 it('nothing is written through them', () => {
   const { disk } = makeDisk();
-  const file = new SegmentReaders(disk).reader('/3');
+  const file = new SegmentReaderPool(disk).reader('/3');
   const refused = [() => file.write(Buffer.of(1), 0), () => file.truncate(0), () => file.allocate(9), () => file.sync(), () => file.lock()];
   for (const act of refused) expect(act).toThrow('/3: EBADF');
   expect(file.size()).toBe(1);

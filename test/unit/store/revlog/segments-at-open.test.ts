@@ -3,8 +3,8 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog, type Log } from '../../../../src/base/log.ts';
 import {
-  decodeHeader,
-  encodeHeader,
+  decodeSegmentHeader,
+  encodeSegmentHeader,
   headerRecordBytes,
   parseSegmentName,
   type SegmentHeader,
@@ -75,9 +75,9 @@ describe('a segment whose last record is damaged', () => {
   it('and whose successor says that it ends elsewhere, is refused', () => {
     const next = segments()[2] as string;
     patch(next, (b) => {
-      const header = decodeHeader(b.subarray(0, headerRecordBytes)) as SegmentHeader;
+      const header = decodeSegmentHeader(b.subarray(0, headerRecordBytes)) as SegmentHeader;
       const { segment, offset } = header.before;
-      encodeHeader({ ...header, before: { segment, offset: offset - 8 } }).copy(b);
+      encodeSegmentHeader({ ...header, before: { segment, offset: offset - 8 } }).copy(b);
     });
     expect(() => open(disk, clock)).toThrow('segment does not end where the next one says');
   });

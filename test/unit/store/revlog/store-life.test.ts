@@ -1,6 +1,6 @@
 // A store gives back what it took: files, disk threads and timers, however its life ends; and it says truly what it takes.
 import { describe, expect, it } from 'vitest';
-import type { DiskFile, DiskThread, OpenOptions } from '../../../../src/base/disk.ts';
+import type { DiskFile, DiskThread, FileOpenOptions } from '../../../../src/base/disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -23,7 +23,7 @@ class WatchedDisk extends FaultyDisk {
     };
     return what;
   }
-  override open(path: string, options: OpenOptions): DiskFile {
+  override open(path: string, options: FileOpenOptions): DiskFile {
     return this.#hold(super.open(path, options), path);
   }
   override thread(name = ''): DiskThread {

@@ -1,17 +1,17 @@
 // A table that is made anew while it grows: what is known stays, what another member knows comes in, what is gone from the store goes.
 import { expect, it } from 'vitest';
-import { filled, trimmed } from '../../../../src/store/times/rebuild.ts';
-import { decodeTimes, encodeTimes } from '../../../../src/store/times/times-file.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
-import type { Row, RowScan } from '../../../../src/store/backend.ts';
+import { fillUnknownTimes, trimCompactedTimes } from '../../../../src/store/times/rebuild.ts';
+import { decodeRevisionTimes, encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
+import type { RevisionRow, RowScan } from '../../../../src/store/backend.ts';
 import { random } from '../../../support/random.ts';
 
 interface Steps {
-  next(): IteratorResult<void, TimesTable>;
+  next(): IteratorResult<void, RevisionTimesTable>;
 }
 
 /** Runs the steps, and writes a revision now and then. */
-function finished(steps: Steps, meanwhile: () => void): TimesTable {
+function finished(steps: Steps, meanwhile: () => void): RevisionTimesTable {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -27,8 +27,8 @@ const truth = (revision: number): { time: number; user: string } => ({
 it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
-  const table = new TimesTable();
-  const other = new TimesTable();
+  const table = new RevisionTimesTable();
+  const other = new RevisionTimesTable();
   const isKnown: boolean[] = [true];
   const write = (knows: boolean): void => {
     const revision = table.last + 1;
@@ -44,10 +44,10 @@ it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (
   for (let revision = 1; revision <= otherKnows; revision++) other.add(revision, truth(revision).time, truth(revision).user);
   // As it comes from there: from some revision on.
   const from = isKnown.indexOf(false);
-  const received = new TimesTable();
-  const reading = decodeTimes(Buffer.concat([...encodeTimes(other, from)]), received);
+  const received = new RevisionTimesTable();
+  const reading = decodeRevisionTimes(Buffer.concat([...encodeRevisionTimes(other, from)]), received);
   while (reading.next().done !== true);
-  const result = finished(filled(table, received), () => pick(3) === 0 && write(true));
+  const result = finished(fillUnknownTimes(table, received), () => pick(3) === 0 && write(true));
   expect(result.last).toBe(table.last);
   for (let revision = 1; revision <= result.last; revision++) {
     const known = isKnown[revision] === true || revision <= otherKnows;
@@ -57,29 +57,29 @@ it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (
 });
 
 it('unknown times are filled from a member that has forgotten those of the first revisions', () => {
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   table.add(50, 0, undefined);
-  const other = new TimesTable();
+  const other = new RevisionTimesTable();
   other.begin({ first: 30, time: 1000, user: 'ann' });
   other.last = 45;
-  const result = finished(filled(table, other), () => undefined);
+  const result = finished(fillUnknownTimes(table, other), () => undefined);
   expect([29, 30, 45, 46].map((revision) => result.find(revision)?.time)).toEqual([0, 1000, 1000, 0]);
 });
 
 it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays known: seed %i', (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   const write = (): void => table.add(table.last + 1, truth(table.last + 1).time, truth(table.last + 1).user);
   while (table.last < 20_000) write();
   const compacted = 15_000;
   const alive = Array.from({ length: compacted }, (_, revision) => revision).filter((revision) => revision > 0 && pick(100) === 0);
   let closed = 0;
   const scan = (): RowScan => {
-    const rows = alive.map((main): Row => ({ main, sub: 0, tombstone: false, value: new Uint8Array(0) }));
+    const rows = alive.map((main): RevisionRow => ({ main, sub: 0, tombstone: false, value: new Uint8Array(0) }));
     return { next: () => rows.shift(), close: () => void closed++ };
   };
-  const result = finished(trimmed(table, { scan }, compacted), () => pick(5) === 0 && write());
+  const result = finished(trimCompactedTimes(table, { scan }, compacted), () => pick(5) === 0 && write());
   for (const revision of [...alive, ...Array.from({ length: result.last - compacted }, (_, i) => compacted + 1 + i)])
     expect(result.find(revision), String(revision)).toMatchObject(truth(revision));
   expect(result.bytes).toBeLessThan(table.bytes / 2);

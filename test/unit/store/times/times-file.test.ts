@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { TimesFile } from '../../../../src/store/times/times-file.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import { RevisionTimesFile } from '../../../../src/store/times/times-file.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { random } from '../../../support/random.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -22,12 +22,12 @@ class Place {
     this.disk.mkdir('m', 0o700);
   }
 
-  open(): TimesFile {
+  open(): RevisionTimesFile {
     const { clock, disk } = this;
-    return new TimesFile({ disk, clock, log: this.#log, path, thread: this.#thread });
+    return new RevisionTimesFile({ disk, clock, log: this.#log, path, thread: this.#thread });
   }
 
-  save(file: TimesFile, table: TimesTable): void {
+  save(file: RevisionTimesFile, table: RevisionTimesTable): void {
     file.write(table, 0);
     this.clock.drain();
   }
@@ -48,7 +48,7 @@ class Place {
 }
 
 /** What a table says of each revision. */
-const told = (table: TimesTable): string[] => Array.from({ length: table.last + 1 }, (_, revision) => JSON.stringify(table.find(revision)));
+const told = (table: RevisionTimesTable): string[] => Array.from({ length: table.last + 1 }, (_, revision) => JSON.stringify(table.find(revision)));
 
 it.each([1, 2, 3])('a start reads what was written, however often the file was opened and written: seed %i', (seed) => {
   const next = random(seed);
@@ -73,7 +73,7 @@ it.each([1, 2, 3])('a start reads what was written, however often the file was o
 it('of a damaged file the times before the damage are known, and none is wrong', () => {
   const place = new Place();
   const file = place.open();
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   for (let i = 0; i < 20; i++) {
     table.add(table.last + 2, 1_700_000_000 + i, `user ${i % 3}`);
     place.save(file, table);
@@ -117,7 +117,7 @@ it('reads the file that a member left in format 1', () => {
 
 it('a file that cannot be read, or makes no sense, costs the times and not the start', () => {
   const place = new Place();
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
   place.save(place.open(), table);
   // A sound frame with half a number.
@@ -137,7 +137,7 @@ it('a file that cannot be read, or makes no sense, costs the times and not the s
 it('a full disk costs the times of that period only', () => {
   const place = new Place();
   const file = place.open();
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
   place.save(file, table);
   place.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined);
@@ -159,7 +159,7 @@ it('a full disk costs the times of that period only', () => {
 
 it('a file of a later version stays as it is', () => {
   const place = new Place();
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
   place.save(place.open(), table);
   const later = Buffer.from(place.bytes);
@@ -175,10 +175,10 @@ it('a file of a later version stays as it is', () => {
 
 it('a large table is written in several steps, and the former file counts until the last', () => {
   const place = new Place();
-  const small = new TimesTable();
+  const small = new RevisionTimesTable();
   small.add(5, 100, 'a');
   place.save(place.open(), small);
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   for (let i = 1; i < 600_000; i++) table.add(i, 1000 + i, 'a');
   place.open().write(table, 0);
   for (let jobs = 0; place.open().read().last === 5; jobs++) {

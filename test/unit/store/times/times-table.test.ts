@@ -1,17 +1,17 @@
 import { expect, it } from 'vitest';
-import type { Run } from '../../../../src/store/times/run-block.ts';
-import { TimesTable } from '../../../../src/store/times/times-table.ts';
+import type { RevisionTimeRun } from '../../../../src/store/times/run-block.ts';
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { random } from '../../../support/random.ts';
 
-type Known = Pick<Run, 'time' | 'user'>;
+type Known = Pick<RevisionTimeRun, 'time' | 'user'>;
 
 const users = ['', 'root', 'ann', 'Jörg', undefined, 'x'.repeat(200)];
 
 /** The same in an array, by revision. */
-function filled(seed: number): { readonly table: TimesTable; readonly model: (Known | undefined)[] } {
+function filled(seed: number): { readonly table: RevisionTimesTable; readonly model: (Known | undefined)[] } {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   const model: (Known | undefined)[] = [undefined];
   let time = 1_700_000_000;
   for (let i = 0; i < 3000; i++) {
@@ -56,7 +56,7 @@ it.each([4, 5])('finds the newest revision of a time: seed %i', (seed) => {
 });
 
 it('takes two bytes for a revision that has a second of its own', () => {
-  const table = new TimesTable();
+  const table = new RevisionTimesTable();
   for (let i = 1; i <= 100_000; i++) table.add(i, 1_700_000_000 + i, 'root');
   expect(table.bytes).toBeLessThan(202_000);
   for (let i = 1; i <= 100_000; i++) table.add(100_000 + i, 1_700_100_000, 'root');

@@ -1,8 +1,8 @@
 // The client's side of a connection against frames made by hand, on a socket that exists in memory only.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClientConnection, type ClientStream, type Fields } from '../../../../src/wire/h2/client-connection.ts';
-import { ErrorCode, Flag, FrameType, Setting } from '../../../../src/wire/h2/frames.ts';
-import { HpackDecoder, type HeaderEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
+import { Http2ClientConnection, type Http2ClientStream, type Http2HeaderFields } from '../../../../src/wire/h2/client-connection.ts';
+import { Http2ErrorCode, Http2Flag, Http2FrameType, Http2Setting } from '../../../../src/wire/h2/frames.ts';
+import { HpackDecoder, type HpackEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
 import { block, FakeSocket, frame, type Frame, preface, u32 } from '../../../conformance/wire/raw.ts';
 
 const streamWindowBytes = 1000;
@@ -24,13 +24,13 @@ class ClientSocket extends FakeSocket {
 }
 
 let socket: ClientSocket;
-let connection: ClientConnection;
+let connection: Http2ClientConnection;
 let told: string[];
 
 beforeEach(() => {
   socket = new ClientSocket();
   told = [];
-  connection = new ClientConnection(socket.duplex, {
+  connection = new Http2ClientConnection(socket.duplex, {
     streamWindowBytes,
     connectionWindowBytes,
     onReady: () => told.push('ready'),
@@ -45,7 +45,7 @@ async function sent(): Promise<Frame[]> {
   return socket.take();
 }
 const setting = (...values: readonly (readonly [number, number])[]): Buffer =>
-  frame(FrameType.settings, 0, 0, Buffer.concat(values.map(([id, value]) => Buffer.concat([Buffer.of(0, id), u32(value)]))));
+  frame(Http2FrameType.settings, 0, 0, Buffer.concat(values.map(([id, value]) => Buffer.concat([Buffer.of(0, id), u32(value)]))));
 const receive = (...frames: Buffer[]): void => void socket.emit('data', Buffer.concat(frames));
 /** Behind the server's settings, with nothing left to look at. */
 async function ready(...values: readonly (readonly [number, number])[]): Promise<void> {
@@ -55,8 +55,8 @@ async function ready(...values: readonly (readonly [number, number])[]): Promise
 }
 
 interface Answer {
-  readonly stream: ClientStream;
-  readonly fields: Fields[];
+  readonly stream: Http2ClientStream;
+  readonly fields: Http2HeaderFields[];
   body: string;
   end: string | undefined;
 }
@@ -72,24 +72,24 @@ function ask(headers: Readonly<Record<string, string>> = { ':method': 'POST' }):
   });
   return answer;
 }
-const headers = (id: number, flags: number, ...fields: [string, string][]): Buffer => frame(FrameType.headers, flags, id, block(fields));
-const ok = (id: number, flags: number = Flag.endHeaders): Buffer => headers(id, flags, [':status', '200']);
-const data = (id: number, text: string, flags = 0): Buffer => frame(FrameType.data, flags, id, Buffer.from(text));
+const headers = (id: number, flags: number, ...fields: [string, string][]): Buffer => frame(Http2FrameType.headers, flags, id, block(fields));
+const ok = (id: number, flags: number = Http2Flag.endHeaders): Buffer => headers(id, flags, [':status', '200']);
+const data = (id: number, text: string, flags = 0): Buffer => frame(Http2FrameType.data, flags, id, Buffer.from(text));
 const short = (frames: readonly Frame[]): string[] =>
   frames.map(({ type, flags, id, payload }) => `${type}/${flags} ${id} ${payload.length > 8 ? payload.length : payload.toString('hex')}`);
 
 it('begins with what the server may send', async () => {
   expect(short(await sent())).toEqual(['4/0 0 12', `8/0 0 ${u32(connectionWindowBytes - 65_535).toString('hex')}`]);
   expect(told).toEqual([]);
-  receive(setting([Setting.maxFrameSize, 20_000]));
+  receive(setting([Http2Setting.maxFrameSize, 20_000]));
   expect([told, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
-  receive(setting(), frame(FrameType.settings, Flag.ack, 0));
+  receive(setting(), frame(Http2FrameType.settings, Http2Flag.ack, 0));
   expect([told, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
 });
 
 describe('a request', () => {
   const decoded = (frames: readonly Frame[]): string[] => {
-    const out: HeaderEntry[] = [];
+    const out: HpackEntry[] = [];
     const bytes = Buffer.concat(frames.map((f) => f.payload));
     new HpackDecoder({ tableBytes: 4096, listBytesMax: 1e6, countMax: 100 }).decode(bytes, 0, bytes.length, out);
     return out.map(({ name, value }) => `${name}=${value.length > 20 ? value.length : value}`);
@@ -103,15 +103,15 @@ describe('a request', () => {
     a.stream.end();
     b.stream.write(Buffer.from('three'));
     const frames = await sent();
-    expect(short(frames.filter((f) => f.type !== FrameType.headers))).toEqual([
+    expect(short(frames.filter((f) => f.type !== Http2FrameType.headers))).toEqual([
       '0/0 1 6f6e65',
       '0/0 1 74776f',
       '0/1 1 ',
       '0/0 3 7468726565',
     ]);
-    expect(frames.filter((f) => f.type === FrameType.headers).map((f) => [f.id, f.flags, decoded([f])])).toEqual([
-      [1, Flag.endHeaders, [':method=POST', 'x=é']],
-      [3, Flag.endHeaders, [':method=POST']],
+    expect(frames.filter((f) => f.type === Http2FrameType.headers).map((f) => [f.id, f.flags, decoded([f])])).toEqual([
+      [1, Http2Flag.endHeaders, [':method=POST', 'x=é']],
+      [3, Http2Flag.endHeaders, [':method=POST']],
     ]);
     expect([a.stream.sentAll, b.stream.sentAll]).toEqual([true, false]);
   });
@@ -124,7 +124,7 @@ describe('a request', () => {
     const last = frames.length - 1;
     expect(last).toBe(Math.ceil((n + 20) / frameBytesMax) - 1);
     expect(frames.map((f) => [f.type, f.flags])).toEqual(
-      frames.map((_, i) => [i === 0 ? FrameType.headers : FrameType.continuation, i === last ? Flag.endHeaders : 0]),
+      frames.map((_, i) => [i === 0 ? Http2FrameType.headers : Http2FrameType.continuation, i === last ? Http2Flag.endHeaders : 0]),
     );
     expect(frames.slice(0, -1).every((f) => f.payload.length === frameBytesMax)).toBe(true);
   });
@@ -137,65 +137,65 @@ describe('a request', () => {
   });
 
   it('waits while the server takes no more of them', async () => {
-    await ready([Setting.maxConcurrentStreams, 1]);
+    await ready([Http2Setting.maxConcurrentStreams, 1]);
     const [a, b, c] = [ask(), ask(), ask()];
     b.stream.write(Buffer.from('b'));
     b.stream.end();
     expect([short(await sent()).length, b.stream.id]).toEqual([1, 0]);
     // One that is given up meanwhile is never sent.
-    c.stream.reset(ErrorCode.cancel);
+    c.stream.reset(Http2ErrorCode.cancel);
     expect(await sent()).toEqual([]);
-    receive(ok(1, Flag.endHeaders | Flag.endStream));
+    receive(ok(1, Http2Flag.endHeaders | Http2Flag.endStream));
     expect(a.end).toBe('0');
     const frames = await sent();
     expect(frames.map((f) => [f.type, f.id])).toEqual([
-      [FrameType.rstStream, 1],
-      [FrameType.headers, 3],
-      [FrameType.data, 3],
+      [Http2FrameType.rstStream, 1],
+      [Http2FrameType.headers, 3],
+      [Http2FrameType.data, 3],
     ]);
-    receive(setting([Setting.maxConcurrentStreams, 2]));
+    receive(setting([Http2Setting.maxConcurrentStreams, 2]));
     ask();
     expect((await sent()).map((f) => [f.type, f.id])).toEqual([
-      [FrameType.settings, 0],
-      [FrameType.headers, 5],
+      [Http2FrameType.settings, 0],
+      [Http2FrameType.headers, 5],
     ]);
   });
 
   it('sends no more than the server has room for', async () => {
-    await ready([Setting.initialWindowSize, 10]);
+    await ready([Http2Setting.initialWindowSize, 10]);
     const { stream } = ask();
     stream.write(Buffer.alloc(25));
     stream.end();
     const bodies = async (): Promise<string[]> =>
-      (await sent()).filter((f) => f.type === FrameType.data).map((f) => `${f.payload.length}/${f.flags}`);
+      (await sent()).filter((f) => f.type === Http2FrameType.data).map((f) => `${f.payload.length}/${f.flags}`);
     expect(await bodies()).toEqual(['10/0']);
-    receive(frame(FrameType.windowUpdate, 0, 1, u32(4)));
+    receive(frame(Http2FrameType.windowUpdate, 0, 1, u32(4)));
     expect(await bodies()).toEqual(['4/0']);
-    receive(setting([Setting.initialWindowSize, 13]));
+    receive(setting([Http2Setting.initialWindowSize, 13]));
     expect(await bodies()).toEqual(['3/0']);
     // A smaller window counts for what was sent already.
-    receive(setting([Setting.initialWindowSize, 11]), frame(FrameType.windowUpdate, 0, 1, u32(2)));
+    receive(setting([Http2Setting.initialWindowSize, 11]), frame(Http2FrameType.windowUpdate, 0, 1, u32(2)));
     expect(await bodies()).toEqual([]);
     expect(stream.sentAll).toBe(false);
-    receive(frame(FrameType.windowUpdate, 0, 1, u32(8)));
+    receive(frame(Http2FrameType.windowUpdate, 0, 1, u32(8)));
     expect(await bodies()).toEqual(['8/1']);
     expect(stream.sentAll).toBe(true);
   });
 
   it('shares the window of the connection, in frames of the usual size', async () => {
-    await ready([Setting.initialWindowSize, 1_000_000]);
+    await ready([Http2Setting.initialWindowSize, 1_000_000]);
     const { stream } = ask();
     stream.write(Buffer.alloc(65_540));
-    const bodies = async (): Promise<number[]> => (await sent()).filter((f) => f.type === FrameType.data).map((f) => f.payload.length);
+    const bodies = async (): Promise<number[]> => (await sent()).filter((f) => f.type === Http2FrameType.data).map((f) => f.payload.length);
     expect(await bodies()).toEqual([frameBytesMax, frameBytesMax, frameBytesMax, frameBytesMax - 1]);
-    receive(frame(FrameType.windowUpdate, 0, 0, u32(3)));
+    receive(frame(Http2FrameType.windowUpdate, 0, 0, u32(3)));
     expect(await bodies()).toEqual([3]);
-    receive(frame(FrameType.windowUpdate, 0, 0, u32(100)));
+    receive(frame(Http2FrameType.windowUpdate, 0, 0, u32(100)));
     expect(await bodies()).toEqual([2]);
   });
 
   it('waits for a socket that takes nothing', async () => {
-    await ready([Setting.initialWindowSize, 1_000_000]);
+    await ready([Http2Setting.initialWindowSize, 1_000_000]);
     const { stream } = ask();
     await sent();
     socket.blocked = true;
@@ -209,8 +209,8 @@ describe('a request', () => {
     await ready();
     const { stream, ...answer } = ask();
     await sent();
-    stream.reset(ErrorCode.cancel);
-    stream.reset(ErrorCode.cancel);
+    stream.reset(Http2ErrorCode.cancel);
+    stream.reset(Http2ErrorCode.cancel);
     stream.write(Buffer.from('x'));
     stream.end();
     expect(short(await sent())).toEqual(['3/0 1 00000008']);
@@ -227,22 +227,22 @@ describe('an answer', () => {
     answer.stream.end();
     await sent();
     const all = Buffer.concat([
-      headers(1, Flag.endHeaders, [':status', '103'], ['link', 'x']),
+      headers(1, Http2Flag.endHeaders, [':status', '103'], ['link', 'x']),
       headers(1, 0, [':status', '200'], ['a', '1']),
       frame(
-        FrameType.continuation,
-        Flag.endHeaders,
+        Http2FrameType.continuation,
+        Http2Flag.endHeaders,
         1,
         block([
           ['a', '2'],
           ['b', '3'],
         ]),
       ),
-      frame(FrameType.data, Flag.padded, 1, Buffer.from('\x02hi..')),
+      frame(Http2FrameType.data, Http2Flag.padded, 1, Buffer.from('\x02hi..')),
       data(1, ' there'),
       frame(
-        FrameType.headers,
-        Flag.endHeaders | Flag.endStream | Flag.priority | Flag.padded,
+        Http2FrameType.headers,
+        Http2Flag.endHeaders | Http2Flag.endStream | Http2Flag.priority | Http2Flag.padded,
         1,
         Buffer.concat([Buffer.of(1), Buffer.alloc(5), block([['grpc-status', '0']]), Buffer.of(0)]),
       ),
@@ -255,14 +255,14 @@ describe('an answer', () => {
   it('that ends with its body ends the call, also when the request is not all sent', async () => {
     const answer = ask();
     await sent();
-    receive(ok(1), data(1, 'x', Flag.endStream), data(1, 'late'), ok(1));
+    receive(ok(1), data(1, 'x', Http2Flag.endStream), data(1, 'late'), ok(1));
     expect(answer).toMatchObject({ body: 'x', end: '0', fields: [{}] });
     expect(short(await sent())).toEqual(['3/0 1 00000008']);
   });
 
   it('may be a reset', () => {
     const [a, b] = [ask(), ask()];
-    receive(frame(FrameType.rstStream, 0, 1, u32(ErrorCode.refusedStream)), frame(FrameType.rstStream, 0, 99, u32(1)));
+    receive(frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.refusedStream)), frame(Http2FrameType.rstStream, 0, 99, u32(1)));
     expect([a.end, b.end]).toEqual(['7', undefined]);
   });
 
@@ -271,7 +271,7 @@ describe('an answer', () => {
     await sent();
     receive(data(1, 'x'.repeat(499)));
     expect(await sent()).toEqual([]);
-    receive(frame(FrameType.data, Flag.padded, 1, Buffer.of(0)));
+    receive(frame(Http2FrameType.data, Http2Flag.padded, 1, Buffer.of(0)));
     expect(short(await sent())).toEqual(['8/0 1 000001f4']);
     stream.pause();
     receive(data(1, 'x'.repeat(700)));
@@ -300,18 +300,18 @@ describe('a ping', () => {
     connection.ping(() => answers.push(1));
     connection.ping(() => answers.push(2));
     expect(short(await sent())).toEqual(['6/0 0 0000000000000000', '6/0 0 0000000000000000']);
-    receive(frame(FrameType.ping, Flag.ack, 0, Buffer.alloc(8)));
+    receive(frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)));
     expect(answers).toEqual([1]);
-    receive(frame(FrameType.ping, Flag.ack, 0, Buffer.alloc(8)), frame(FrameType.ping, Flag.ack, 0, Buffer.alloc(8)));
+    receive(frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)), frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8)));
     expect(answers).toEqual([1, 2]);
-    receive(frame(FrameType.ping, 0, 0, Buffer.from('12345678')));
+    receive(frame(Http2FrameType.ping, 0, 0, Buffer.from('12345678')));
     expect(short(await sent())).toEqual(['6/1 0 3132333435363738']);
   });
 });
 
 describe('the end', () => {
-  const goaway = (last: number, code: ErrorCode, text = ''): Buffer =>
-    frame(FrameType.goaway, 0, 0, Buffer.concat([u32(last, code), Buffer.from(text)]));
+  const goaway = (last: number, code: Http2ErrorCode, text = ''): Buffer =>
+    frame(Http2FrameType.goaway, 0, 0, Buffer.concat([u32(last, code), Buffer.from(text)]));
 
   it('comes when the last answer is here', async () => {
     await ready();
@@ -319,9 +319,9 @@ describe('the end', () => {
     connection.close();
     expect([told, socket.ended]).toEqual([[], false]);
     expect(() => ask()).toThrow('connection closed');
-    receive(ok(1, Flag.endHeaders | Flag.endStream));
+    receive(ok(1, Http2Flag.endHeaders | Http2Flag.endStream));
     expect([answer.end, told, socket.ended, connection.destroyed]).toEqual(['0', ['closed in order'], true, true]);
-    expect((await sent()).at(-1)?.type).toBe(FrameType.goaway);
+    expect((await sent()).at(-1)?.type).toBe(Http2FrameType.goaway);
     socket.emit('close');
     expect(told).toHaveLength(1);
   });
@@ -333,19 +333,19 @@ describe('the end', () => {
   });
 
   it('may be asked for by the server: calls that it has not looked at are told so', async () => {
-    await ready([Setting.maxConcurrentStreams, 2]);
+    await ready([Http2Setting.maxConcurrentStreams, 2]);
     const [a, b, c] = [ask(), ask(), ask()];
-    receive(goaway(1, ErrorCode.noError, 'bye'));
+    receive(goaway(1, Http2ErrorCode.noError, 'bye'));
     expect([told, a.end, b.end, c.end]).toEqual([['goaway 0 bye'], undefined, '7', '7']);
     expect(() => ask()).toThrow('connection closed');
-    receive(ok(1, Flag.endHeaders | Flag.endStream));
+    receive(ok(1, Http2Flag.endHeaders | Http2Flag.endStream));
     expect([a.end, told[1]]).toEqual(['0', 'closed in order']);
   });
 
   it('may be for a fault of ours', async () => {
     await ready();
     const a = ask();
-    receive(goaway(1, ErrorCode.enhanceYourCalm, 'too_many_pings'));
+    receive(goaway(1, Http2ErrorCode.enhanceYourCalm, 'too_many_pings'));
     expect([a.end, told, socket.destroyed]).toEqual([
       '8 lost',
       ['goaway 11 too_many_pings', 'closed server closed the connection with error code 11'],
@@ -354,7 +354,7 @@ describe('the end', () => {
   });
 
   it.each(['end', 'close', 'error'])('may come without a word: %s', async (event) => {
-    await ready([Setting.maxConcurrentStreams, 1]);
+    await ready([Http2Setting.maxConcurrentStreams, 1]);
     const [a, b] = [ask(), ask()];
     socket.emit(event, new Error('ECONNRESET'));
     expect([a.end, b.end, told]).toEqual(['8 lost', '8 lost', [`closed ${event === 'error' ? 'ECONNRESET' : 'in order'}`]]);
@@ -372,20 +372,20 @@ describe('a server that breaks the rules is left', () => {
     expect(await sent()).toEqual([]);
   });
 
-  it.each<[string, Buffer, ErrorCode]>([
-    ['a frame above the size', frame(FrameType.data, 0, 1, Buffer.alloc(frameBytesMax + 1)), ErrorCode.frameSizeError],
-    ['headers that are broken off', Buffer.concat([ok(1, 0), data(1, 'x')]), ErrorCode.protocolError],
-    ['headers that go on elsewhere', Buffer.concat([ok(1, 0), frame(FrameType.continuation, 4, 3)]), ErrorCode.protocolError],
-    ['a continuation of nothing', frame(FrameType.continuation, 4, 1), ErrorCode.protocolError],
-    ['a push', frame(FrameType.pushPromise, 4, 1, u32(2)), ErrorCode.protocolError],
-    ['a short ping', frame(FrameType.ping, 0, 0, Buffer.alloc(7)), ErrorCode.frameSizeError],
-    ['a short reset', frame(FrameType.rstStream, 0, 1, Buffer.alloc(3)), ErrorCode.frameSizeError],
-    ['a short goaway', frame(FrameType.goaway, 0, 0, Buffer.alloc(7)), ErrorCode.frameSizeError],
-    ['settings that are cut', frame(FrameType.settings, 0, 0, Buffer.alloc(7)), ErrorCode.frameSizeError],
-    ['a window beyond all bounds', frame(FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1)), ErrorCode.flowControlError],
-    ['a first window beyond them', setting([Setting.initialWindowSize, 2 ** 31]), ErrorCode.flowControlError],
-    ['padding without end', frame(FrameType.data, Flag.padded, 1, Buffer.of(1)), ErrorCode.protocolError],
-    ['headers that nobody can read', frame(FrameType.headers, Flag.endHeaders, 1, Buffer.of(0xff)), ErrorCode.compressionError],
+  it.each<[string, Buffer, Http2ErrorCode]>([
+    ['a frame above the size', frame(Http2FrameType.data, 0, 1, Buffer.alloc(frameBytesMax + 1)), Http2ErrorCode.frameSizeError],
+    ['headers that are broken off', Buffer.concat([ok(1, 0), data(1, 'x')]), Http2ErrorCode.protocolError],
+    ['headers that go on elsewhere', Buffer.concat([ok(1, 0), frame(Http2FrameType.continuation, 4, 3)]), Http2ErrorCode.protocolError],
+    ['a continuation of nothing', frame(Http2FrameType.continuation, 4, 1), Http2ErrorCode.protocolError],
+    ['a push', frame(Http2FrameType.pushPromise, 4, 1, u32(2)), Http2ErrorCode.protocolError],
+    ['a short ping', frame(Http2FrameType.ping, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
+    ['a short reset', frame(Http2FrameType.rstStream, 0, 1, Buffer.alloc(3)), Http2ErrorCode.frameSizeError],
+    ['a short goaway', frame(Http2FrameType.goaway, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
+    ['settings that are cut', frame(Http2FrameType.settings, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
+    ['a window beyond all bounds', frame(Http2FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1)), Http2ErrorCode.flowControlError],
+    ['a first window beyond them', setting([Http2Setting.initialWindowSize, 2 ** 31]), Http2ErrorCode.flowControlError],
+    ['padding without end', frame(Http2FrameType.data, Http2Flag.padded, 1, Buffer.of(1)), Http2ErrorCode.protocolError],
+    ['headers that nobody can read', frame(Http2FrameType.headers, Http2Flag.endHeaders, 1, Buffer.of(0xff)), Http2ErrorCode.compressionError],
   ])('for %s', async (_, bytes, code) => {
     await ready();
     const answer = ask();
@@ -399,10 +399,10 @@ describe('a server that breaks the rules is left', () => {
     await ready();
     ask();
     receive(
-      frame(FrameType.data, 0, 1, Buffer.alloc(frameBytesMax)),
-      frame(FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1 - 65_535)),
-      setting([Setting.initialWindowSize, 2 ** 31 - 1]),
-      frame(FrameType.priority, 0, 1, Buffer.alloc(5)),
+      frame(Http2FrameType.data, 0, 1, Buffer.alloc(frameBytesMax)),
+      frame(Http2FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1 - 65_535)),
+      setting([Http2Setting.initialWindowSize, 2 ** 31 - 1]),
+      frame(Http2FrameType.priority, 0, 1, Buffer.alloc(5)),
       frame(99, 0, 1),
     );
     expect(told).toEqual([]);

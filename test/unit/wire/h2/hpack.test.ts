@@ -1,10 +1,10 @@
 // HPACK against the examples of RFC 7541 (appendix C) and against itself.
 import { describe, expect, it } from 'vitest';
-import { Writer } from '../../../../src/api/proto-io.ts';
+import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { FieldKind, HpackDecoder, type HeaderEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
+import { HeaderFieldKind, HpackDecoder, type HpackEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
 import { HpackEncoder } from '../../../../src/wire/h2/hpack-encoder.ts';
-import { huffman } from '../../../../src/wire/h2/hpack-tables.ts';
+import { hpackHuffmanCode } from '../../../../src/wire/h2/hpack-tables.ts';
 import { huffmanDecode } from '../../../../src/wire/h2/huffman.ts';
 import { huffmanEncode } from '../../../conformance/wire/raw.ts';
 
@@ -12,7 +12,7 @@ const decoder = (tableBytes = 4_096): HpackDecoder => new HpackDecoder({ tableBy
 const hex = (text: string): Buffer => Buffer.from(text.replace(/\s/g, ''), 'hex');
 
 function decode(d: HpackDecoder, bytes: Buffer): string[] {
-  const out: HeaderEntry[] = [];
+  const out: HpackEntry[] = [];
   d.decode(bytes, 0, bytes.length, out);
   return out.map((e) => `${e.name}: ${e.value}`);
 }
@@ -20,7 +20,7 @@ function decode(d: HpackDecoder, bytes: Buffer): string[] {
 describe('Huffman code', () => {
   it('has the codes of the RFC', () => {
     const of = (c: string): string =>
-      (huffman.codes[c.charCodeAt(0)] as number).toString(2).padStart(huffman.lengths[c.charCodeAt(0)] as number, '0');
+      (hpackHuffmanCode.codes[c.charCodeAt(0)] as number).toString(2).padStart(hpackHuffmanCode.lengths[c.charCodeAt(0)] as number, '0');
     expect([of('0'), of('a'), of(' '), of('&'), of('~'), of('\x0a'), of('\xff')]).toEqual([
       '00000',
       '00011',
@@ -30,7 +30,7 @@ describe('Huffman code', () => {
       '111111111111111111111111111100',
       '11111111111111111111101110',
     ]);
-    expect(huffman.codes[22]).toBe(0x3ffffffe);
+    expect(hpackHuffmanCode.codes[22]).toBe(0x3ffffffe);
   });
 
   it('decodes what it encodes', () => {
@@ -161,7 +161,7 @@ describe('decoder', () => {
 
   it('marks what a request may not have', () => {
     const kinds = (name: string, value: string): number => {
-      const out: HeaderEntry[] = [];
+      const out: HpackEntry[] = [];
       const bytes = Buffer.concat([
         Buffer.from([0, name.length]),
         Buffer.from(name, 'latin1'),
@@ -169,7 +169,7 @@ describe('decoder', () => {
         Buffer.from(value, 'latin1'),
       ]);
       decoder().decode(bytes, 0, bytes.length, out);
-      return (out[0] as HeaderEntry).kind;
+      return (out[0] as HpackEntry).kind;
     };
     for (const [name, value] of [
       ['Upper', 'x'],
@@ -182,15 +182,15 @@ describe('decoder', () => {
       [':path', ' /a'],
       ['content-length', '-1'],
     ] as const)
-      expect([name, value, kinds(name, value)]).toEqual([name, value, FieldKind.bad]);
-    expect(kinds('te', 'trailers')).toBe(FieldKind.regular);
-    expect(kinds('x', 'tab\tinside')).toBe(FieldKind.regular);
+      expect([name, value, kinds(name, value)]).toEqual([name, value, HeaderFieldKind.bad]);
+    expect(kinds('te', 'trailers')).toBe(HeaderFieldKind.regular);
+    expect(kinds('x', 'tab\tinside')).toBe(HeaderFieldKind.regular);
   });
 });
 
 describe('encoder', () => {
-  const blockOf = (write: (w: Writer) => void): Buffer => {
-    const w = new Writer();
+  const blockOf = (write: (w: ProtoWriter) => void): Buffer => {
+    const w = new ProtoWriter();
     write(w);
     return Buffer.from(w.finish());
   };

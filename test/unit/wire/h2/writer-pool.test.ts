@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { WriterPool } from '../../../../src/wire/h2/writer-pool.ts';
+import { OutputBufferPool } from '../../../../src/wire/h2/writer-pool.ts';
 
 it('reuses buffers that have held all that a socket takes in one turn, up to 4 MiB of them', () => {
-  const pool = new WriterPool();
+  const pool = new OutputBufferPool();
   const used = Array.from({ length: 20 }, () => pool.take());
   for (const w of used) {
     while (w.pos <= defaultWireLimits.socketHighWaterBytes) w.raw(new Uint8Array(2048));

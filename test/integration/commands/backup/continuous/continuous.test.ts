@@ -1,11 +1,11 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../../../src/api/status.ts';
 import { EtcdError } from '../../../../../src/client/errors.ts';
-import type { Invocation } from '../../../../../src/commands/cli/invocation.ts';
-import { runContinuous } from '../../../../../src/commands/backup/continuous/continuous.ts';
-import { Follower } from '../../../../../src/commands/backup/continuous/follower.ts';
-import { LineWriter } from '../../../../../src/commands/backup/continuous/line-writer.ts';
-import { Standing } from '../../../../../src/commands/backup/continuous/standing.ts';
+import type { CommandInvocation } from '../../../../../src/commands/cli/invocation.ts';
+import { runContinuousBackup } from '../../../../../src/commands/backup/continuous/continuous.ts';
+import { ChangeStream } from '../../../../../src/commands/backup/continuous/follower.ts';
+import { SegmentWriter } from '../../../../../src/commands/backup/continuous/line-writer.ts';
+import { ReplicationLag } from '../../../../../src/commands/backup/continuous/standing.ts';
 import { CommandError, ExitCode } from '../../../../../src/commands/process/exit.ts';
 import { RealClock } from '../../../../../src/host/real-clock.ts';
 import { Desk } from '../../../../support/command-line.ts';
@@ -39,8 +39,8 @@ it('ends a minute after the signal at the latest, although nothing answers', { t
     return new Promise(() => undefined);
   };
   const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? place.dir : '') };
-  const inv = { flags, program: { env: {} }, client } as unknown as Invocation;
-  const running = runContinuous(inv, {
+  const inv = { flags, program: { env: {} }, client } as unknown as CommandInvocation;
+  const running = runContinuousBackup(inv, {
     key: undefined,
     stop: stop.signal,
     everyMs: 1000,
@@ -70,7 +70,7 @@ it('logs in again when the cluster does not answer: a restored etcd waits for th
   };
   const flags = flagsFor(place.dir, ['127.0.0.1:1']);
   const inv = { flags, program: { env: {} }, client: () => Promise.resolve({ connection }), commandTimeoutMs: 1000 };
-  await runContinuous(inv as unknown as Invocation, {
+  await runContinuousBackup(inv as unknown as CommandInvocation, {
     key: undefined,
     stop: stop.signal,
     everyMs: 1000,
@@ -84,12 +84,12 @@ it('logs in again when the cluster does not answer: a restored etcd waits for th
 
 describe('with a member', () => {
   const place = scratch();
-  let inv: Invocation;
+  let inv: CommandInvocation;
   beforeAll(async () => {
     const { member } = await Desk.open();
     const flags = flagsFor(place.dir, member.endpoints);
     const client = (): Promise<unknown> => Promise.resolve(member.client);
-    inv = { flags, program: { env: {} }, client, commandTimeoutMs: 5000 } as unknown as Invocation;
+    inv = { flags, program: { env: {} }, client, commandTimeoutMs: 5000 } as unknown as CommandInvocation;
   });
   afterAll(() => place.remove());
 
@@ -100,7 +100,7 @@ describe('with a member', () => {
   it('says in words that it was stopped during its first whole backup', async () => {
     const stop = new AbortController();
     const told: unknown[] = [];
-    const isWhole = await runContinuous(inv, {
+    const isWhole = await runContinuousBackup(inv, {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
@@ -117,11 +117,11 @@ describe('with a member', () => {
 
   it('asks the cluster on while the place does not answer, so that changes do not count as late', async () => {
     const stop = new AbortController();
-    const asked = vi.spyOn(Standing.prototype, 'saw');
+    const asked = vi.spyOn(ReplicationLag.prototype, 'saw');
     let answer = (): void => undefined;
     const hangs = new Promise<void>((resolve) => (answer = resolve));
-    const cover = vi.spyOn(LineWriter.prototype, 'cover').mockResolvedValueOnce(undefined).mockReturnValue(hangs);
-    const running = runContinuous(inv, {
+    const cover = vi.spyOn(SegmentWriter.prototype, 'cover').mockResolvedValueOnce(undefined).mockReturnValue(hangs);
+    const running = runContinuousBackup(inv, {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
@@ -140,9 +140,9 @@ describe('with a member', () => {
   it('does not blame the connection for a watch that is refused once, as during an election', async () => {
     const stop = new AbortController();
     const told: string[] = [];
-    const follow = vi.spyOn(Follower.prototype, 'follow');
+    const follow = vi.spyOn(ChangeStream.prototype, 'follow');
     follow.mockRejectedValueOnce(new EtcdError(new RpcError(errors.timeoutDueToLeaderFail), inv.flags.strings('endpoints')[0] ?? ''));
-    const running = runContinuous(inv, {
+    const running = runContinuousBackup(inv, {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
@@ -159,7 +159,7 @@ describe('with a member', () => {
   it('soon tries again to make the first whole backup', async () => {
     const stop = new AbortController();
     let attempts = 0;
-    await runContinuous(inv, {
+    await runContinuousBackup(inv, {
       key: undefined,
       stop: stop.signal,
       everyMs: 3_600_000,

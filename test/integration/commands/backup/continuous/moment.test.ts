@@ -4,22 +4,22 @@ import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
-import { dataOf, type Entry, entryOf, entryText, newStem, readCatalogue } from '../../../../../src/commands/backup/catalogue.ts';
-import { stateOf } from '../../../../../src/commands/backup/continuous/line-state.ts';
-import { changesFrom } from '../../../../../src/commands/backup/continuous/moment.ts';
-import { type Moment, PastStore } from '../../../../../src/commands/backup/continuous/past.ts';
-import { pack, pieceBytes, pieceName } from '../../../../../src/commands/backup/continuous/piece.ts';
-import { RecordType, RecordWriter } from '../../../../../src/commands/backup/continuous/records.ts';
-import { clockDoubts } from '../../../../../src/commands/backup/continuous/shortfall.ts';
-import { Scratch } from '../../../../../src/commands/backup/continuous/scratch.ts';
-import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
-import { Folder } from '../../../../../src/commands/backup/folder.ts';
-import { KeyRing } from '../../../../../src/commands/backup/key-ring.ts';
-import { markSeconds } from '../../../../../src/commands/backup/proof.ts';
-import { findDetour } from '../../../../../src/commands/backup/restore-advice.ts';
+import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId, readBackupCatalog } from '../../../../../src/commands/backup/catalogue.ts';
+import { buildChainState } from '../../../../../src/commands/backup/continuous/line-state.ts';
+import { readChangesToTarget } from '../../../../../src/commands/backup/continuous/moment.ts';
+import { type ReplayTarget, ReplayedStore } from '../../../../../src/commands/backup/continuous/past.ts';
+import { compressSegmentRecords, encodeSegmentFile, formatSegmentName } from '../../../../../src/commands/backup/continuous/piece.ts';
+import { SegmentRecordType, SegmentRecordWriter } from '../../../../../src/commands/backup/continuous/records.ts';
+import { clockSkewWarnings } from '../../../../../src/commands/backup/continuous/shortfall.ts';
+import { SegmentScratchFile } from '../../../../../src/commands/backup/continuous/scratch.ts';
+import { ChainTailChecksums } from '../../../../../src/commands/backup/continuous/tail.ts';
+import { DirectoryStorage } from '../../../../../src/commands/backup/folder.ts';
+import { DecryptionKeyRing } from '../../../../../src/commands/backup/key-ring.ts';
+import { markerLeaseTtlSeconds } from '../../../../../src/commands/backup/proof.ts';
+import { findFallbackBase } from '../../../../../src/commands/backup/restore-advice.ts';
 import { planRestore, RestoreGraph } from '../../../../../src/commands/backup/restore-planner.ts';
-import { BackupKey } from '../../../../../src/commands/backup/sealed-file.ts';
-import { realTool } from '../../../../../src/commands/util/offline.ts';
+import { BackupSecretKey } from '../../../../../src/commands/backup/sealed-file.ts';
+import { createOfflineToolContext } from '../../../../../src/commands/util/offline.ts';
 import type { StoreContent } from '../../../../../src/store/bbolt/bolt-store.ts';
 import { scratch } from '../../../../support/member.ts';
 
@@ -27,11 +27,11 @@ const line = '0a1b2c3d';
 const start = Date.UTC(2026, 5, 1);
 const minute = 60_000;
 /** The backup has revision 10, of minute 0. */
-const base = { name: 'etcd-base.db', line, revision: 10, timeMs: start } as unknown as Entry;
-const { disk } = realTool(0);
+const base = { name: 'etcd-base.db', line, revision: 10, timeMs: start } as unknown as Manifest;
+const { disk } = createOfflineToolContext(0);
 const there = scratch();
-const place = new Folder(there.dir, disk, false);
-const keys = await KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+const place = new DirectoryStorage(there.dir, disk, false);
+const keys = await DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
 beforeEach(() => {
   for (const name of readdirSync(there.dir)) rmSync(join(there.dir, name));
 });
@@ -41,22 +41,22 @@ const piece = (from: number, ...minutes: number[]): Promise<string> => pieceAfte
 
 /** @param gap  nobody followed the cluster from this minute on, when it made changes up to a revision */
 async function pieceAfter(gap: { since: number; until: number } | undefined, from: number, ...minutes: number[]): Promise<string> {
-  const writer = new RecordWriter();
-  if (gap !== undefined) writer.add({ type: RecordType.late, sinceMs: start + gap.since * minute, until: gap.until });
+  const writer = new SegmentRecordWriter();
+  if (gap !== undefined) writer.add({ type: SegmentRecordType.late, sinceMs: start + gap.since * minute, until: gap.until });
   const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
-  for (const [i, at] of minutes.entries()) writer.add({ type: RecordType.revision, main: from + i, timeMs: start + at * minute, rows });
+  for (const [i, at] of minutes.entries()) writer.add({ type: SegmentRecordType.revision, main: from + i, timeMs: start + at * minute, rows });
   const timeMs = start + (minutes.at(-1) ?? 0) * minute;
-  const name = pieceName({ line, from, to: from + minutes.length - 1, timeMs });
-  const note = stateOf(new Tail(from + minutes.length - 1), false, { clusterId: 'c', timeMs, idle: 0 });
-  await place.write(name, pieceBytes([await pack(writer.take())], note, undefined));
+  const name = formatSegmentName({ line, from, to: from + minutes.length - 1, timeMs });
+  const note = buildChainState(new ChainTailChecksums(from + minutes.length - 1), false, { clusterId: 'c', timeMs, idle: 0 });
+  await place.write(name, encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
   return join(there.dir, name);
 }
 
-async function at(moment: Moment | number): Promise<number> {
-  const files = new Scratch(disk);
+async function at(moment: ReplayTarget | number): Promise<number> {
+  const files = new SegmentScratchFile(disk);
   const wanted = typeof moment === 'number' ? { atMs: start + moment * minute } : moment;
   try {
-    return (await changesFrom(base, { place, files: await place.list(), keys, scratch: files, moment: wanted })).revision;
+    return (await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: wanted })).revision;
   } finally {
     files.close();
   }
@@ -92,23 +92,23 @@ it('does not pass an earlier state off as a later one when changes are missing',
 it('needs no key for changes behind the moment, which were made after the key was changed', async () => {
   await piece(11, 1, 2);
   await piece(13, 3, 4);
-  const seal = await new BackupKey(Buffer.alloc(32, 'k')).begin();
-  const note = stateOf(new Tail(15), true, { clusterId: 'c', timeMs: start, idle: 0 });
+  const seal = await new BackupSecretKey(Buffer.alloc(32, 'k')).begin();
+  const note = buildChainState(new ChainTailChecksums(15), true, { clusterId: 'c', timeMs: start, idle: 0 });
   await place.write(
-    pieceName({ line, from: 15, to: 15, timeMs: start + 9 * minute }),
-    pieceBytes([await pack(Buffer.alloc(0))], note, seal),
+    formatSegmentName({ line, from: 15, to: 15, timeMs: start + 9 * minute }),
+    encodeSegmentFile([await compressSegmentRecords(Buffer.alloc(0))], note, seal),
   );
   expect([await at(1), await at(3), await at(8)]).toEqual([11, 13, 14]);
   for (const moment of [9, {}]) await expect(at(moment)).rejects.toThrow(/is encrypted; .*--revision=14$/);
 });
 
 it('lets no key stay for ever whose lease could not be asked for, since the cluster was lost', async () => {
-  const writer = new RecordWriter();
+  const writer = new SegmentRecordWriter();
   const rows = [1n, 2n, 3n, 0n].map((lease) => ({ tombstone: false, value: KeyValue.encode({ key: Buffer.from(`k${lease}`), lease }) }));
-  writer.add({ type: RecordType.revision, main: 11, timeMs: start, rows });
-  writer.add({ type: RecordType.lease, id: 2n, ttlSeconds: 200 });
-  const note = stateOf(new Tail(11), false, { clusterId: 'c', timeMs: start, idle: 0 });
-  await place.write(pieceName({ line, from: 11, to: 11, timeMs: start }), pieceBytes([await pack(writer.take())], note, undefined));
+  writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
+  writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
+  const note = buildChainState(new ChainTailChecksums(11), false, { clusterId: 'c', timeMs: start, idle: 0 });
+  await place.write(formatSegmentName({ line, from: 11, to: 11, timeMs: start }), encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
   const known: [Uint8Array, Uint8Array] = [Buffer.from('0000000000000001', 'hex'), Lease.encode({ ID: 1n, TTL: 100 })];
   const snapshot = {
     path: 'base',
@@ -116,9 +116,9 @@ it('lets no key stay for ever whose lease could not be asked for, since the clus
     walk: () => [known].values(),
     rows: () => ({ next: () => undefined, close: () => undefined }),
   };
-  const files = new Scratch(disk);
-  const changes = await changesFrom(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
-  const leases = new PastStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value));
+  const files = new SegmentScratchFile(disk);
+  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value));
   files.close();
   expect(leases.map(({ ID, TTL }) => [ID, TTL])).toEqual([
     [1n, 100],
@@ -129,19 +129,19 @@ it('lets no key stay for ever whose lease could not be asked for, since the clus
 
 it('finds the TTL of a lease that the cluster told only after the moment', async () => {
   const write = async (main: number, ttlSeconds?: number): Promise<void> => {
-    const writer = new RecordWriter();
+    const writer = new SegmentRecordWriter();
     const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k'), lease: 7n }) }];
-    writer.add({ type: RecordType.revision, main, timeMs: start, rows });
-    if (ttlSeconds !== undefined) writer.add({ type: RecordType.lease, id: 7n, ttlSeconds });
-    const note = stateOf(new Tail(main), false, { clusterId: 'c', timeMs: start, idle: 0 });
-    await place.write(pieceName({ line, from: main, to: main, timeMs: start }), pieceBytes([await pack(writer.take())], note, undefined));
+    writer.add({ type: SegmentRecordType.revision, main, timeMs: start, rows });
+    if (ttlSeconds !== undefined) writer.add({ type: SegmentRecordType.lease, id: 7n, ttlSeconds });
+    const note = buildChainState(new ChainTailChecksums(main), false, { clusterId: 'c', timeMs: start, idle: 0 });
+    await place.write(formatSegmentName({ line, from: main, to: main, timeMs: start }), encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
   };
   await write(11);
   await write(12);
   await write(13, 3600);
   for (const revision of [11, 12, 13]) {
-    const files = new Scratch(disk);
-    const { leases, untimed } = await changesFrom(base, { place, files: await place.list(), keys, scratch: files, moment: { revision } });
+    const files = new SegmentScratchFile(disk);
+    const { leases, untimed } = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: { revision } });
     files.close();
     expect([[...leases], [...untimed]]).toEqual([[[7n, 3600]], []]);
   }
@@ -149,9 +149,9 @@ it('finds the TTL of a lease that the cluster told only after the moment', async
 
 it('gives no earlier revision of a backup that was compacted since', async () => {
   const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
-  const files = new Scratch(disk);
-  const read = (revision: number, of: Entry): Promise<{ readonly revision: number }> =>
-    changesFrom(of, { place, files: [], keys, scratch: files, moment: { revision } });
+  const files = new SegmentScratchFile(disk);
+  const read = (revision: number, of: Manifest): Promise<{ readonly revision: number }> =>
+    readChangesToTarget(of, { place, files: [], keys, scratch: files, moment: { revision } });
   expect(await read(8, { ...base, trace })).toMatchObject({ revision: 8 });
   for (const of of [{ ...base, trace }, base])
     await expect(read(7, of)).rejects.toThrow(
@@ -171,7 +171,7 @@ it('hands no mark of a later backup to an earlier state', async () => {
     tombstone: false,
     value: KeyValue.encode({ key: Buffer.from('k'), lease: BigInt(main) }),
   }));
-  const leases = [lease(1n, 100), lease(2n, markSeconds), lease(5n, markSeconds)];
+  const leases = [lease(1n, 100), lease(2n, markerLeaseTtlSeconds), lease(5n, markerLeaseTtlSeconds)];
   const snapshot = {
     path: 'base',
     walk: () => leases.values(),
@@ -180,11 +180,11 @@ it('hands no mark of a later backup to an earlier state', async () => {
       return { next: () => left.shift(), close: () => undefined };
     },
   };
-  const files = new Scratch(disk);
+  const files = new SegmentScratchFile(disk);
   const trace = { term: 2, index: 30, compacted: 0, below: 0, keys: '', tail: '' };
   const idsAt = async (revision: number): Promise<bigint[]> => {
-    const changes = await changesFrom({ ...base, trace }, { place, files: [], keys, scratch: files, moment: { revision } });
-    return new PastStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value).ID);
+    const changes = await readChangesToTarget({ ...base, trace }, { place, files: [], keys, scratch: files, moment: { revision } });
+    return new ReplayedStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value).ID);
   };
   expect([await idsAt(8), await idsAt(10)]).toEqual([
     [1n, 5n],
@@ -194,21 +194,21 @@ it('hands no mark of a later backup to an earlier state', async () => {
 });
 
 it('knows which changes were made while no run followed the cluster', async () => {
-  const writer = new RecordWriter();
+  const writer = new SegmentRecordWriter();
   const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
-  const late = (sinceMs: number, until: number): void => writer.add({ type: RecordType.late, sinceMs, until });
+  const late = (sinceMs: number, until: number): void => writer.add({ type: SegmentRecordType.late, sinceMs, until });
   for (let main = 11; main < 20; main++) {
     if (main === 12) late(start + minute - 11_000, 14);
     if (main === 17) late(start + minute - 5000, 18);
-    writer.add({ type: RecordType.revision, main, timeMs: start + minute, rows });
+    writer.add({ type: SegmentRecordType.revision, main, timeMs: start + minute, rows });
   }
-  const note = stateOf(new Tail(19), false, { clusterId: 'c', timeMs: start, idle: 0 });
+  const note = buildChainState(new ChainTailChecksums(19), false, { clusterId: 'c', timeMs: start, idle: 0 });
   await place.write(
-    pieceName({ line, from: 11, to: 19, timeMs: start + minute }),
-    pieceBytes([await pack(writer.take())], note, undefined),
+    formatSegmentName({ line, from: 11, to: 19, timeMs: start + minute }),
+    encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
   );
-  const files = new Scratch(disk);
-  const changes = await changesFrom(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  const files = new SegmentScratchFile(disk);
+  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
   expect([...changes.records()].filter((one) => !changes.hasTimeOf(one)).map(({ main }) => main)).toEqual([12, 13, 14]);
   files.close();
 });
@@ -229,11 +229,11 @@ it('takes the later changes of a time that came twice', async () => {
 
 /** What a restore says about the clocks, without the flags that it suggests. */
 async function doubts(minutes: number): Promise<string[]> {
-  const scratchFiles = new Scratch(disk);
+  const scratchFiles = new SegmentScratchFile(disk);
   const [files, atMs] = [await place.list(), start + minutes * minute];
-  const changes = await changesFrom(base, { place, files, keys, scratch: scratchFiles, moment: { atMs } });
+  const changes = await readChangesToTarget(base, { place, files, keys, scratch: scratchFiles, moment: { atMs } });
   scratchFiles.close();
-  return clockDoubts(base, files, changes, atMs).map((text) => text.replace(/^.*?(revision \d+).*(--revision=\d+) .*$/, '$1 $2'));
+  return clockSkewWarnings(base, files, changes, atMs).map((text) => text.replace(/^.*?(revision \d+).*(--revision=\d+) .*$/, '$1 $2'));
 }
 
 it('goes by the run that followed the cluster when another one was cut off from it', async () => {
@@ -243,8 +243,8 @@ it('goes by the run that followed the cluster when another one was cut off from 
   await piece(15, 7, 7, 7, 8);
   expect([await at(1), await at(3), await at(6), await at(7), await at(8)]).toEqual([11, 13, 16, 17, 18]);
   expect(await doubts(5)).toEqual([]);
-  const files = new Scratch(disk);
-  const changes = await changesFrom(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  const files = new SegmentScratchFile(disk);
+  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
   expect([...changes.records()].every((one) => changes.hasTimeOf(one))).toBe(true);
   files.close();
 });
@@ -277,14 +277,14 @@ it('says so when a clock was set back, or those of two machines differ, and name
 
 it('finds a sound backup for a revision, and names one that leads there in another history', () => {
   const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
-  const made = (name: string, revision: number, more: Partial<Entry> = {}): Entry =>
-    ({ ...base, name, revision, line: undefined, ...more }) as Entry;
+  const made = (name: string, revision: number, more: Partial<Manifest> = {}): Manifest =>
+    ({ ...base, name, revision, line: undefined, ...more }) as Manifest;
   const [corrupt, later, lost] = [
     made('corrupt', 12, { corrupt: true }),
     made('later', 15, { trace }),
     made('lost', 12, { history: 'lost' }),
   ];
-  const found = (...entries: Entry[]): (string | undefined)[] => {
+  const found = (...entries: Manifest[]): (string | undefined)[] => {
     const [{ base: one }, ...others] = planRestore(new RestoreGraph(entries, []), { revision: 12, clusterId: '' }, 'x');
     return [one.name, others.find((plan) => plan.base.history !== one.history)?.base.name];
   };
@@ -300,9 +300,9 @@ it('finds a sound backup for a revision, and names one that leads there in anoth
 });
 
 it('knows an earlier backup whose changes lead to the same state, for a damaged one', async () => {
-  const listed = async (revision: number, since?: string): Promise<Entry> => {
-    const stem = newStem(start + revision * minute);
-    const [name, ids] = [dataOf(stem), { clusterId: 'c', memberId: 'm', host: 'h', version: 'v' }];
+  const listed = async (revision: number, since?: string): Promise<Manifest> => {
+    const stem = newBackupId(start + revision * minute);
+    const [name, ids] = [backupDataFileName(stem), { clusterId: 'c', memberId: 'm', host: 'h', version: 'v' }];
     const entry = {
       name,
       time: new Date(start).toISOString(),
@@ -314,17 +314,17 @@ it('knows an earlier backup whose changes lead to the same state, for a damaged 
       ...(since !== undefined && { since }),
     };
     await place.write(name, Buffer.from('x'));
-    await place.write(entryOf(stem), entryText(entry));
+    await place.write(manifestFileName(stem), encodeManifest(entry));
     return { format: 1, ...entry, timeMs: start };
   };
-  const otherWay = async (failed: Entry, revision: number, damaged = failed.name): Promise<Entry | undefined> => {
+  const otherWay = async (failed: Manifest, revision: number, damaged = failed.name): Promise<Manifest | undefined> => {
     const files = await place.list();
-    const { entries } = await readCatalogue(place, files);
+    const { entries } = await readBackupCatalog(place, files);
     const graph = new RestoreGraph(
       entries.toSorted((a, b) => b.revision - a.revision),
       files,
     );
-    return findDetour(graph, failed, revision, (e) => e.name !== damaged && e.since !== damaged);
+    return findFallbackBase(graph, failed, revision, (e) => e.name !== damaged && e.since !== damaged);
   };
   await piece(11, 1, 2, 3);
   await piece(20, 4);

@@ -4,9 +4,9 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KV, Lease, Maintenance } from '../../../../../src/api/gen/methods.ts';
-import { utf8 } from '../../../../../src/base/bytes.ts';
-import { Folder } from '../../../../../src/commands/backup/folder.ts';
-import { snapshotIn } from '../../../../../src/commands/backup/continuous/snapshot-of.ts';
+import { utf8Bytes } from '../../../../../src/base/bytes.ts';
+import { DirectoryStorage } from '../../../../../src/commands/backup/folder.ts';
+import { openSnapshotAsStore } from '../../../../../src/commands/backup/continuous/snapshot-of.ts';
 import { RealDisk } from '../../../../../src/host/real-disk.ts';
 import { bucketNames } from '../../../../../src/store/backend.ts';
 import type { StoreContent } from '../../../../../src/store/bbolt/bolt-store.ts';
@@ -55,7 +55,7 @@ function contentOf(store: StoreContent): { rows: string[]; entries: string[] } {
 function fileContent(name: string): ReturnType<typeof contentOf> {
   const file = disk.open(at(name), { write: false });
   try {
-    return contentOf(snapshotIn(file));
+    return contentOf(openSnapshotAsStore(file));
   } finally {
     file.close();
   }
@@ -79,9 +79,9 @@ it('they have what a snapshot has', { timeout: 60_000 }, async () => {
         what < 6
           ? await client.put(key, `value ${next()}`)
           : what < 8
-            ? await client.call(KV.deleteRange, { key: utf8(key), rangeEnd: utf8(`k/${below(5)}~`) })
+            ? await client.call(KV.deleteRange, { key: utf8Bytes(key), rangeEnd: utf8Bytes(`k/${below(5)}~`) })
             : await client.call(KV.txn, {
-                success: [0, 1, 2].map((n) => ({ requestPut: { key: utf8(`k/${10 * n + below(10)}`), value: utf8(String(next())) } })),
+                success: [0, 1, 2].map((n) => ({ requestPut: { key: utf8Bytes(`k/${10 * n + below(10)}`), value: utf8Bytes(String(next())) } })),
               });
       revision = header?.revision ?? 0;
     }
@@ -240,7 +240,7 @@ it('the history of a key reads the whole backup once for all that need it', asyn
     await desk.put({ once: value });
     expect((await run()).since).toBe(whole.name);
   }
-  const opened = vi.spyOn(Folder.prototype, 'open');
+  const opened = vi.spyOn(DirectoryStorage.prototype, 'open');
   const { code, stdout } = await commandLine(['history', 'once', `--from=${folder}`]);
   const names = opened.mock.calls.map(([name]) => name);
   opened.mockRestore();

@@ -3,13 +3,13 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { RangeRequest, RangeResponse } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import { Code, type Status } from '../../../../../src/api/status.ts';
-import { utf8Text, utf8 } from '../../../../../src/base/bytes.ts';
+import { utf8Text, utf8Bytes } from '../../../../../src/base/bytes.ts';
 import type { ConnectionLoad, UnaryCall } from '../../../../../src/wire/call.ts';
 import { Services } from '../../../../unit/server/services/lone-member.ts';
 import { sleep, until } from '../../../../support/wait.mjs';
 
 const rows = 8000;
-const everything = { key: utf8('k'), rangeEnd: utf8('l') };
+const everything = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') };
 
 class Call {
   readonly method = KV.range;
@@ -112,7 +112,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     await until(() => call.over);
     const { answer } = call;
     expect(answer.kvs.length).toBe(Math.min(limit, rows));
-    expect(utf8Text(answer.kvs.at(-1)?.key ?? utf8(''))).toBe(`k${String(Math.min(limit, rows) - 1).padStart(5, '0')}`);
+    expect(utf8Text(answer.kvs.at(-1)?.key ?? utf8Bytes(''))).toBe(`k${String(Math.min(limit, rows) - 1).padStart(5, '0')}`);
     expect([answer.count, answer.more]).toEqual([rows, limit < rows]);
   });
 

@@ -1,25 +1,25 @@
 // What `backup verify` says of the changes in a place.
 import { expect, it } from 'vitest';
-import type { Entry } from '../../../../../src/commands/backup/catalogue.ts';
-import { checkLines } from '../../../../../src/commands/backup/continuous/check-lines.ts';
-import { stateOf } from '../../../../../src/commands/backup/continuous/line-state.ts';
-import { pack, pieceBytes, pieceName } from '../../../../../src/commands/backup/continuous/piece.ts';
-import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
+import type { Manifest } from '../../../../../src/commands/backup/catalogue.ts';
+import { verifyBackupChains } from '../../../../../src/commands/backup/continuous/check-lines.ts';
+import { buildChainState } from '../../../../../src/commands/backup/continuous/line-state.ts';
+import { compressSegmentRecords, encodeSegmentFile, formatSegmentName } from '../../../../../src/commands/backup/continuous/piece.ts';
+import { ChainTailChecksums } from '../../../../../src/commands/backup/continuous/tail.ts';
 import { MemoryPlace } from '../../../../support/backup-place.ts';
 
 const line = '0000000a';
-const base = (revision: number): Entry => ({ name: String(revision), revision, timeMs: revision, clusterId: 'c', line }) as Entry;
+const base = (revision: number): Manifest => ({ name: String(revision), revision, timeMs: revision, clusterId: 'c', line }) as Manifest;
 
 /** What is said of changes from and to these revisions. */
-async function said(pieces: readonly (readonly [number, number])[], bases: readonly Entry[]): Promise<string[]> {
+async function said(pieces: readonly (readonly [number, number])[], bases: readonly Manifest[]): Promise<string[]> {
   const place = new MemoryPlace('place', () => 0);
-  const packed = await pack(Buffer.alloc(0));
+  const packed = await compressSegmentRecords(Buffer.alloc(0));
   for (const [from, to] of pieces) {
-    const note = stateOf(new Tail(to), false, { clusterId: 'c', timeMs: to, idle: 0 });
-    place.put(pieceName({ line, from, to, timeMs: to * 1000 }), pieceBytes([packed], note, undefined));
+    const note = buildChainState(new ChainTailChecksums(to), false, { clusterId: 'c', timeMs: to, idle: 0 });
+    place.put(formatSegmentName({ line, from, to, timeMs: to * 1000 }), encodeSegmentFile([packed], note, undefined));
   }
   const texts: string[] = [];
-  for await (const { isSound, text } of checkLines(place, await place.list(), bases)) texts.push(`${isSound} ${text}`);
+  for await (const { isSound, text } of verifyBackupChains(place, await place.list(), bases)) texts.push(`${isSound} ${text}`);
   return texts;
 }
 

@@ -1,31 +1,31 @@
 // The watch of a continuous backup: where it begins again, and what ends it.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type WatchRequest, WatchResponse } from '../../../../../src/api/gen/etcdserverpb.ts';
-import type { Init } from '../../../../../src/api/proto-io.ts';
+import type { MessageInit } from '../../../../../src/api/proto-io.ts';
 import { Code, errors, RpcError } from '../../../../../src/api/status.ts';
-import type { Slot } from '../../../../../src/client/balancer.ts';
-import { Follower, LineEnded, SetBack } from '../../../../../src/commands/backup/continuous/follower.ts';
-import { type RowsMessage, watchStoredRows } from '../../../../../src/commands/backup/continuous/stored-rows.ts';
-import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
+import type { BalancerEndpoint } from '../../../../../src/client/balancer.ts';
+import { ChangeStream, BackupChainEnded, HistoryDiverged } from '../../../../../src/commands/backup/continuous/follower.ts';
+import { type RowWatchResponse, storedRowsWatchMethod } from '../../../../../src/commands/backup/continuous/stored-rows.ts';
+import { ChainTailChecksums } from '../../../../../src/commands/backup/continuous/tail.ts';
 import { ScriptLayer } from '../../../client/script-layer.ts';
 
-let script: ScriptLayer<WatchRequest, RowsMessage>;
-let tail: Tail;
-let follower: Follower;
+let script: ScriptLayer<WatchRequest, RowWatchResponse>;
+let tail: ChainTailChecksums;
+let follower: ChangeStream;
 let taken: (readonly [number, number])[];
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] });
   script = new ScriptLayer();
-  tail = new Tail(10);
+  tail = new ChainTailChecksums(10);
   taken = [];
-  follower = new Follower({ connection: script.layer, dialMs: 0, tail, take: (main, rows) => taken.push([main, rows.length]) });
+  follower = new ChangeStream({ connection: script.layer, dialMs: 0, tail, take: (main, rows) => taken.push([main, rows.length]) });
 });
 afterEach(() => void vi.useRealTimers());
 
-const answer = (message: Init<WatchResponse>): void =>
-  script.last.answer(watchStoredRows.response.decode(WatchResponse.encode({ watchId: 0, ...message })));
-const events = (mains: readonly number[], more: Init<WatchResponse> = {}): void =>
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(storedRowsWatchMethod.response.decode(WatchResponse.encode({ watchId: 0, ...message })));
+const events = (mains: readonly number[], more: MessageInit<WatchResponse> = {}): void =>
   answer({ events: mains.map((modRevision) => ({ kv: { key: Buffer.from('k'), modRevision } })), ...more });
 /** Begins to follow. The result is the error, or `over`. */
 async function follow(): Promise<{ readonly end: Promise<unknown> }> {
@@ -77,7 +77,7 @@ it('ends with its connection, and the next watch goes to another member and comp
   events([11, 12, 13]);
   expect(taken.map(([main]) => main)).toEqual([11, 12, 13]);
   events([15]);
-  expect(await second.end).toBeInstanceOf(SetBack);
+  expect(await second.end).toBeInstanceOf(HistoryDiverged);
 });
 
 it.each([
@@ -95,7 +95,7 @@ it.each([
 it('moves on from a member that delivers nothing', async () => {
   const { end } = await follow();
   answer({ created: true });
-  follower.moveOn();
+  follower.switchMember();
   expect([await end, script.failures]).toEqual(['over', 1]);
 });
 
@@ -115,8 +115,8 @@ it('leaves a silent member within seconds, if it gives no sign of life and there
       },
       unary,
     };
-    script.slot = { endpoint: { text: 'one' }, channel } as unknown as Slot;
-    follower = new Follower({ connection: script.layer, dialMs: 0, tail, take: () => undefined });
+    script.slot = { endpoint: { text: 'one' }, channel } as unknown as BalancerEndpoint;
+    follower = new ChangeStream({ connection: script.layer, dialMs: 0, tail, take: () => undefined });
     const { end } = await follow();
     void end.then(() => (leftMs = ms));
     answer({ created: true });
@@ -141,14 +141,14 @@ it('asks for undivided messages if no changes arrive, until they do', async () =
     return following;
   };
   const first = await next();
-  expect(follower.tryUndivided()).toBe(true);
+  expect(follower.retryUnfragmented()).toBe(true);
   expect([await first.end, script.failures]).toEqual(['over', 0]);
   // Over a slow connection, an undivided message may take too long.
   for (let i = 0; i < 2; i++) {
     const { end } = await next();
     if (i > 0) events([11]);
-    expect([follower.tryUndivided(), script.last.cancelled]).toEqual([false, false]);
-    follower.moveOn();
+    expect([follower.retryUnfragmented(), script.last.cancelled]).toEqual([false, false]);
+    follower.switchMember();
     await end;
   }
   const last = await next();
@@ -157,7 +157,7 @@ it('asks for undivided messages if no changes arrive, until they do', async () =
   await last.end;
   await next();
   expect(isDivided).toEqual([true, false, true, false, true]);
-  expect([follower.tryUndivided(), script.last.cancelled]).toEqual([true, true]);
+  expect([follower.retryUnfragmented(), script.last.cancelled]).toEqual([true, true]);
 });
 
 it('gets a new token once', async () => {
@@ -183,6 +183,6 @@ it('goes on at the compacted revision, if the changes before it were read', asyn
   expect(startOf()).toBe(13);
   answer({ canceled: true, compactRevision: 20 });
   const ended = await end;
-  expect(ended).toBeInstanceOf(LineEnded);
+  expect(ended).toBeInstanceOf(BackupChainEnded);
   expect(ended).toMatchObject({ compacted: 20 });
 });

@@ -3,8 +3,8 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { Lease } from '../../../../../src/api/gen/methods.ts';
 import { Code, RpcError } from '../../../../../src/api/status.ts';
 import type { Client } from '../../../../../src/client/client.ts';
-import { LeaseTimes } from '../../../../../src/commands/backup/continuous/lease-times.ts';
-import { markSeconds } from '../../../../../src/commands/backup/proof.ts';
+import { LeaseTtlCollector } from '../../../../../src/commands/backup/continuous/lease-times.ts';
+import { markerLeaseTtlSeconds } from '../../../../../src/commands/backup/proof.ts';
 import { RealClock } from '../../../../../src/host/real-clock.ts';
 import { sleep } from '../../../../support/wait.mjs';
 
@@ -16,9 +16,9 @@ it('asks for the leases of changed keys first, and for the others of a large clu
   const call = async (method: unknown, { ID }: { ID: bigint }): Promise<unknown> => {
     if (method === Lease.leaseLeases) return { leases: alive.map((id) => ({ ID: id })) };
     if (isAway) throw new RpcError({ code: Code.Unavailable, message: 'away' });
-    return { grantedTTL: ID === 7n ? markSeconds : Number(ID) + 1000 };
+    return { grantedTTL: ID === 7n ? markerLeaseTtlSeconds : Number(ID) + 1000 };
   };
-  const times = new LeaseTimes({ call } as unknown as Client, 1, new RealClock());
+  const times = new LeaseTtlCollector({ call } as unknown as Client, 1, new RealClock());
   await times.look();
   for (const id of [1999n, 2000n, 3000n]) times.see(id);
   isAway = true;
@@ -48,7 +48,7 @@ it('does not hold up changes if more leases are granted than the cluster answers
     await sleep(answerMs);
     return { grantedTTL: Number(ID) };
   };
-  const times = new LeaseTimes({ call } as unknown as Client, 1, new RealClock());
+  const times = new LeaseTtlCollector({ call } as unknown as Client, 1, new RealClock());
   const leases = Array.from({ length: 1000 }, (_, i) => BigInt(i + 1));
   for (const id of leases) times.see(id);
   const found = new Map<bigint, number>();
@@ -73,9 +73,9 @@ it('does not hold up changes if more leases are granted than the cluster answers
 it('learns a TTL before the changes are stored, and invents none for an expired lease', async () => {
   const alive = new Set([1n]);
   const call = async (_: unknown, { ID }: { ID: bigint }): Promise<unknown> => ({ grantedTTL: alive.has(ID) ? 3600 : 0 });
-  const times = new LeaseTimes({ call } as unknown as Client, 1, new RealClock());
+  const times = new LeaseTtlCollector({ call } as unknown as Client, 1, new RealClock());
   for (const id of [1n, 2n]) times.see(id);
-  times.askSoon();
+  times.prefetchTtls();
   alive.clear();
   expect(await times.take()).toMatchObject([{ id: 1n, ttlSeconds: 3600 }]);
 });

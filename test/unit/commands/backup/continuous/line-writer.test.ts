@@ -2,16 +2,16 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
 import { BackupError } from '../../../../../src/commands/backup/backup-error.ts';
-import { dataOf, entryOf, entryText, newStem } from '../../../../../src/commands/backup/catalogue.ts';
-import { linesIn, piecesBehind, readStates } from '../../../../../src/commands/backup/continuous/line.ts';
-import { LineWriter } from '../../../../../src/commands/backup/continuous/line-writer.ts';
-import { readWhole } from '../../../../../src/commands/backup/continuous/past.ts';
-import { openPiece, parsePiece, parsePieceName, unpacked } from '../../../../../src/commands/backup/continuous/piece.ts';
-import { recordsIn, RecordType } from '../../../../../src/commands/backup/continuous/records.ts';
-import { Scratch } from '../../../../../src/commands/backup/continuous/scratch.ts';
-import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
-import { KeyRing } from '../../../../../src/commands/backup/key-ring.ts';
-import { realTool } from '../../../../../src/commands/util/offline.ts';
+import { backupDataFileName, manifestFileName, encodeManifest, newBackupId } from '../../../../../src/commands/backup/catalogue.ts';
+import { groupSegmentsByChain, contiguousSegmentsAfter, readChainStates } from '../../../../../src/commands/backup/continuous/line.ts';
+import { SegmentWriter } from '../../../../../src/commands/backup/continuous/line-writer.ts';
+import { readWholeStorageFile } from '../../../../../src/commands/backup/continuous/past.ts';
+import { decryptSegment, parseSegmentFile, parseSegmentName, decompressSegmentRecords } from '../../../../../src/commands/backup/continuous/piece.ts';
+import { decodeSegmentRecords, SegmentRecordType } from '../../../../../src/commands/backup/continuous/records.ts';
+import { SegmentScratchFile } from '../../../../../src/commands/backup/continuous/scratch.ts';
+import { ChainTailChecksums } from '../../../../../src/commands/backup/continuous/tail.ts';
+import { DecryptionKeyRing } from '../../../../../src/commands/backup/key-ring.ts';
+import { createOfflineToolContext } from '../../../../../src/commands/util/offline.ts';
 import { RealClock } from '../../../../../src/host/real-clock.ts';
 import { MemoryPlace } from '../../../../support/backup-place.ts';
 import { random } from '../../../../support/random.ts';
@@ -27,12 +27,12 @@ const rowsOf = (main: number): { tombstone: boolean; value: Uint8Array }[] => [
 
 /** Revisions that a restore reads behind revision 10, each with the right value. */
 async function restorable(place: MemoryPlace): Promise<number> {
-  const keys = await KeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
-  const scratch = new Scratch(realTool(0).disk);
+  const keys = await DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const scratch = new SegmentScratchFile(createOfflineToolContext(0).disk);
   let last = 10;
-  for (const { name } of piecesBehind(linesIn(await place.list()).get(line) ?? [], last))
-    for (const record of recordsIn(unpacked(await openPiece(parsePiece(await readWhole(place, name), name), name, keys, scratch)), name)) {
-      if (record.type !== RecordType.revision || record.main <= last) continue;
+  for (const { name } of contiguousSegmentsAfter(groupSegmentsByChain(await place.list()).get(line) ?? [], last))
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(await decryptSegment(parseSegmentFile(await readWholeStorageFile(place, name), name), name, keys, scratch)), name)) {
+      if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
       if (record.main !== last + 1 || !Buffer.from(record.rows[0]?.value ?? []).equals(rowsOf(record.main)[0]?.value ?? Buffer.alloc(0)))
         throw new Error(`revision ${last + 1} is not in ${name}`);
       last = record.main;
@@ -46,8 +46,8 @@ it('loses no revision that was written, however often the writer is killed', { t
   const place = new MemoryPlace('place', () => 0);
   let fewest = Infinity;
   for (let life = 0, written = 10; life < 3; life++) {
-    const state = (await readStates(place, await place.list())).get(line);
-    const tail = new Tail(state?.revision ?? 10, state?.tail);
+    const state = (await readChainStates(place, await place.list())).get(line);
+    const tail = new ChainTailChecksums(state?.revision ?? 10, state?.tail);
     expect(tail.last).toBeGreaterThanOrEqual(written);
     let isDead = false;
     let left = life === 0 ? Infinity : 190 + Math.floor(next() * 220);
@@ -61,7 +61,7 @@ it('loses no revision that was written, however often the writer is killed', { t
     const mortal = Object.assign(Object.create(place) as MemoryPlace, {
       write: async (name: string, bytes: Uint8Array) => {
         await change(() => place.write(name, bytes));
-        if ((parsePieceName(name)?.to ?? 0) >= tail.last) goOn();
+        if ((parseSegmentName(name)?.to ?? 0) >= tail.last) goOn();
       },
       remove: (name: string) => change(() => place.remove(name)),
     });
@@ -89,12 +89,12 @@ const refusedRemovals: string[] = [];
 
 const writerOf = (
   place: MemoryPlace,
-  tail: Tail,
+  tail: ChainTailChecksums,
   bases: readonly string[] = [],
   failed = fail,
   stored?: (revision: number) => void,
-): LineWriter =>
-  new LineWriter({
+): SegmentWriter =>
+  new SegmentWriter({
     place,
     seal: undefined,
     line,
@@ -105,13 +105,13 @@ const writerOf = (
     bases,
     beside: async () => [],
     failed,
-    cannotRemove: (why) => refusedRemovals.push(why),
+    onRemoveFailed: (why) => refusedRemovals.push(why),
     ...(stored && { recovered: stored }),
   });
 
 it('soon stores what was changed while no run watched', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail);
   writer.addLate(0, 11);
   tail.add(rowsOf(11));
@@ -131,7 +131,7 @@ it('gathers what is changed while the place does not answer into few files', asy
       return place.write(name, bytes);
     },
   });
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   const writer = writerOf(slow, tail);
   for (let main = 11; main <= 510; main++) {
     tail.add(rowsOf(main));
@@ -146,7 +146,7 @@ it('gathers what is changed while the place does not answer into few files', asy
 
 it('writes no changes to an empty folder in place of the one that has the earlier ones', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   let refused: (error: unknown) => void = () => undefined;
   const refusal = new Promise<unknown>((resolve) => (refused = resolve));
   const writer = writerOf(place, tail, [], (error) => refused(error));
@@ -166,7 +166,7 @@ it('writes no changes to an empty folder in place of the one that has the earlie
 
 it('writes the changes soon after the place is back, however long it was away', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   let refused: () => void = () => undefined;
   const refusal = new Promise<void>((resolve) => (refused = resolve));
   const stored: number[] = [];
@@ -194,7 +194,7 @@ it('writes the changes soon after the place is back, however long it was away', 
 
 it('says at the end which changes the place has not stored', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail, [], () => undefined);
   place.write = () => Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
   tail.add(rowsOf(11));
@@ -205,7 +205,7 @@ it('says at the end which changes the place has not stored', async () => {
 
 it('writes no changes behind a gap, to an older copy of the disk', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   let refused: (error: unknown) => void = () => undefined;
   const refusal = new Promise<unknown>((resolve) => (refused = resolve));
   const writer = writerOf(place, tail, [], (error) => refused(error));
@@ -235,7 +235,7 @@ it('writes no changes behind a gap, to an older copy of the disk', async () => {
 
 it('goes on when its last piece was removed, since a later backup contains it', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail);
   const add = async (main: number): Promise<void> => {
     tail.add(rowsOf(main));
@@ -246,15 +246,15 @@ it('goes on when its last piece was removed, since a later backup contains it', 
   await add(11);
   await vi.waitFor(() => expect(piece()).toContain('11-11'));
   await place.remove(piece() ?? '');
-  const stem = newStem(1000);
+  const stem = newBackupId(1000);
   const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: 's' };
-  place.put(dataOf(stem), Buffer.from('x'));
-  place.put(entryOf(stem), entryText({ ...ids, name: dataOf(stem), time: new Date(1000).toISOString(), revision: 11, bytes: 1, line }));
+  place.put(backupDataFileName(stem), Buffer.from('x'));
+  place.put(manifestFileName(stem), encodeManifest({ ...ids, name: backupDataFileName(stem), time: new Date(1000).toISOString(), revision: 11, bytes: 1, line }));
   // A cluster without changes is not worth reading the whole catalogue every few seconds.
   const list = place.list.bind(place);
   let lists = 0;
   place.list = () => (lists++, list());
-  for (let i = 0; i < 3; i++) await writer.checkPlace();
+  for (let i = 0; i < 3; i++) await writer.checkStorage();
   expect(lists).toBe(1);
   await add(12);
   await vi.waitFor(() => expect(piece()).toContain('12-12'));
@@ -263,31 +263,31 @@ it('goes on when its last piece was removed, since a later backup contains it', 
 
 it('never says that changes are complete until a time before the last one', async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail);
   const beganMs = Date.now();
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   await writer.end(new AbortController().signal);
   await writer.cover(beganMs - 60_000);
-  expect((await readStates(place, await place.list())).get(line)?.timeMs).toBeGreaterThanOrEqual(beganMs);
+  expect((await readChainStates(place, await place.list())).get(line)?.timeMs).toBeGreaterThanOrEqual(beganMs);
 });
 
 it('names the backups of all machines that write the line, so that each can be listed again', async () => {
   const place = new MemoryPlace('place', () => 0);
-  for (const bases of [['a'], ['a', 'c'], ['a', 'b']]) await writerOf(place, new Tail(10), bases).cover(0);
-  expect((await readStates(place, await place.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
+  for (const bases of [['a'], ['a', 'c'], ['a', 'b']]) await writerOf(place, new ChainTailChecksums(10), bases).cover(0);
+  expect((await readChainStates(place, await place.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
 });
 
 it('writes new changes while the merge of earlier ones takes long', { timeout: 60_000 }, async () => {
   const place = new MemoryPlace('place', () => 0);
-  const tail = new Tail(10);
+  const tail = new ChainTailChecksums(10);
   let written = (): void => undefined;
   let merge = (): void => undefined;
   const isMerged = new Promise<void>((resolve) => (merge = resolve));
   const slow = Object.assign(Object.create(place) as MemoryPlace, {
     write: async (name: string, bytes: Uint8Array) => {
-      const { from = 0, to = 0 } = parsePieceName(name) ?? {};
+      const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
       if (from < to) return isMerged.then(() => place.write(name, bytes));
       await place.write(name, bytes);
       written();
@@ -312,12 +312,12 @@ it('writes new changes while the merge of earlier ones takes long', { timeout: 6
 it('goes on merging after a failure that passed, and where nothing may be removed', { timeout: 60_000 }, async () => {
   const filesAfter = async (count: number, fails: (what: 'write' | 'remove', merges: number) => boolean): Promise<number> => {
     const place = new MemoryPlace('place', () => 0);
-    const tail = new Tail(10);
+    const tail = new ChainTailChecksums(10);
     let merges = 0;
     let goOn = (): void => undefined;
     const failing = Object.assign(Object.create(place) as MemoryPlace, {
       write: async (name: string, bytes: Uint8Array) => {
-        const { from = 0, to = 0 } = parsePieceName(name) ?? {};
+        const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
         if (from < to && fails('write', ++merges)) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
         await place.write(name, bytes);
         if (to >= tail.last) goOn();

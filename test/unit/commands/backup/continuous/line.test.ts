@@ -1,28 +1,28 @@
 // Which pieces lead from a base to a moment, and which may go.
 import { expect, it } from 'vitest';
 import * as backups from '../../../../../src/commands/backup/backups.ts';
-import { loneChanges } from '../../../../../src/commands/backup/continuous/check-lines.ts';
-import { lineNeeds } from '../../../../../src/commands/backup/continuous/keep-lines.ts';
-import { incompleteLines, linesIn, piecesBehind } from '../../../../../src/commands/backup/continuous/line.ts';
-import { lineFile, stateOf } from '../../../../../src/commands/backup/continuous/line-state.ts';
-import { pieceName } from '../../../../../src/commands/backup/continuous/piece.ts';
-import { Tail } from '../../../../../src/commands/backup/continuous/tail.ts';
-import { dataOf, type Entry, entryOf, entryText, newStem } from '../../../../../src/commands/backup/catalogue.ts';
-import type { Stored } from '../../../../../src/commands/backup/place.ts';
-import { prune } from '../../../../../src/commands/backup/prune.ts';
+import { describeOrphanedChains } from '../../../../../src/commands/backup/continuous/check-lines.ts';
+import { planChainRetention } from '../../../../../src/commands/backup/continuous/keep-lines.ts';
+import { findChainsMissingManifest, groupSegmentsByChain, contiguousSegmentsAfter } from '../../../../../src/commands/backup/continuous/line.ts';
+import { chainStateFileName, buildChainState } from '../../../../../src/commands/backup/continuous/line-state.ts';
+import { formatSegmentName } from '../../../../../src/commands/backup/continuous/piece.ts';
+import { ChainTailChecksums } from '../../../../../src/commands/backup/continuous/tail.ts';
+import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId } from '../../../../../src/commands/backup/catalogue.ts';
+import type { StorageFileInfo } from '../../../../../src/commands/backup/place.ts';
+import { pruneBackups } from '../../../../../src/commands/backup/prune.ts';
 import { MemoryPlace } from '../../../../support/backup-place.ts';
 import { random } from '../../../../support/random.ts';
 
 const day = 86_400_000;
 const now = Date.UTC(2026, 5, 1);
 const line = '0a1b2c3d';
-const file = (from: number, to: number, timeMs = now, of = line): Stored => ({
-  name: pieceName({ line: of, from, to, timeMs }),
+const file = (from: number, to: number, timeMs = now, of = line): StorageFileInfo => ({
+  name: formatSegmentName({ line: of, from, to, timeMs }),
   bytes: 1,
   changedMs: 0,
 });
-const spans = (files: readonly Stored[], after: number): string =>
-  piecesBehind(linesIn(files).get(line) ?? [], after)
+const spans = (files: readonly StorageFileInfo[], after: number): string =>
+  contiguousSegmentsAfter(groupSegmentsByChain(files).get(line) ?? [], after)
     .map(({ from, to }) => `${from}-${to}`)
     .join(' ');
 
@@ -42,26 +42,26 @@ it('goes as far as any way through the pieces', () => {
     });
     const after = Math.floor(next() * 20);
     const has = new Set(
-      linesIn(files)
+      groupSegmentsByChain(files)
         .get(line)
         ?.flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, i) => from + i)),
     );
     let end = after;
     while (has.has(end + 1)) end++;
-    const way = piecesBehind(linesIn(files).get(line) ?? [], after);
+    const way = contiguousSegmentsAfter(groupSegmentsByChain(files).get(line) ?? [], after);
     expect(way.at(-1)?.to ?? after).toBe(end);
     for (const [i, piece] of way.entries()) expect(piece.from).toBeLessThanOrEqual((way[i - 1]?.to ?? after) + 1);
   }
 });
 
-const base = (name: string, revision: number, timeMs: number, of = line): Entry =>
-  ({ name, revision, timeMs, line: of, clusterId: 'c' }) as unknown as Entry;
+const base = (name: string, revision: number, timeMs: number, of = line): Manifest =>
+  ({ name, revision, timeMs, line: of, clusterId: 'c' }) as unknown as Manifest;
 
 it('keeps every moment for as long as the part of --keep that reaches least far says', () => {
   const days = Array.from({ length: 10 }, (_, i) => i);
   const entries = days.map((i) => base(`day ${i}`, i * 10, now - (9 - i) * day));
   const files = days.map((i) => file(i * 10 + 1, i * 10 + 10, now - (9 - i) * day + day / 2));
-  const needs = lineNeeds(entries, files, [
+  const needs = planChainRetention(entries, files, [
     { unit: 'd', count: 3 },
     { unit: 'w', count: 4 },
   ]);
@@ -73,7 +73,7 @@ it('keeps the newest state of every line, whatever the clocks say', () => {
   const other = '11111111';
   const entries = [base('lost', 5, now - 900 * day), base('old', 7, now - 800 * day, other), base('new', 90, now + 500 * day, other)];
   const files = [file(6, 30, now - 900 * day), file(8, 95, now, other), file(96, 99, now - 700 * day, other), file(3, 9, now, '22222222')];
-  const needs = lineNeeds(entries, files, [{ unit: 'h', count: 1 }]);
+  const needs = planChainRetention(entries, files, [{ unit: 'h', count: 1 }]);
   expect([...needs.bases]).toEqual(expect.arrayContaining(['lost', 'new']));
   // The first piece of the second line also has what follows the base.
   expect(needs.gone).toEqual([]);
@@ -83,8 +83,8 @@ it('lets no moment go because a clock was years ahead for a day', () => {
   const days = Array.from({ length: 5 }, (_, i) => i);
   const entries = [...days.map((i) => base(`day ${i}`, i * 10, now + i * day)), base('ahead', 55, now + 1000 * day)];
   const files = [...days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2)), file(51, 60, now + 1000 * day)];
-  expect(lineNeeds(entries, files, [{ unit: 'd', count: 7 }]).gone).toEqual([]);
-  expect([...lineNeeds(entries, files, [{ unit: 'd', count: 2 }]).bases]).toEqual(['day 2', 'day 3', 'day 4', 'ahead']);
+  expect(planChainRetention(entries, files, [{ unit: 'd', count: 7 }]).gone).toEqual([]);
+  expect([...planChainRetention(entries, files, [{ unit: 'd', count: 2 }]).bases]).toEqual(['day 2', 'day 3', 'day 4', 'ahead']);
 });
 
 it('lets no moment go because the clock was behind for one backup, or ahead for some days', () => {
@@ -93,19 +93,19 @@ it('lets no moment go because the clock was behind for one backup, or ahead for 
   const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * day));
   const keep = [{ unit: 'd', count: 3 } as const];
   const kept = ['day 4', 'day 5', 'day 6', 'day 7'];
-  expect([...lineNeeds(entries, files, keep).bases]).toEqual(kept);
+  expect([...planChainRetention(entries, files, keep).bases]).toEqual(kept);
   const behind = [...entries, base('behind', 75, now - 400 * day)];
-  expect([...lineNeeds(behind, files, keep).bases]).toEqual([...kept, 'behind']);
-  expect(lineNeeds(behind, files, keep).gone.map(({ to }) => to)).toEqual([10, 20, 30, 40]);
+  expect([...planChainRetention(behind, files, keep).bases]).toEqual([...kept, 'behind']);
+  expect(planChainRetention(behind, files, keep).gone.map(({ to }) => to)).toEqual([10, 20, 30, 40]);
   const ahead = entries.map((e) => (e.revision === 50 || e.revision === 60 ? { ...e, timeMs: e.timeMs + 30 * day } : e));
-  expect([...lineNeeds(ahead, files, keep).bases]).toEqual(kept);
+  expect([...planChainRetention(ahead, files, keep).bases]).toEqual(kept);
 });
 
 it('any moment of three days can be restored on each of 60 days, though one backup in five has a wrong clock', () => {
   const next = random(7);
   const below = (n: number): number => Math.floor(next() * n);
-  let files: Stored[] = [];
-  let entries: Entry[] = [];
+  let files: StorageFileInfo[] = [];
+  let entries: Manifest[] = [];
   const madeMs: number[] = [now];
   for (let hour = 0, from = 1; hour < 60 * 24; hour += 6) {
     const timeMs = now + hour * 3_600_000;
@@ -116,11 +116,11 @@ it('any moment of three days can be restored on each of 60 days, though one back
     for (let i = from; i <= to; i++) madeMs[i] = timeMs;
     files = [...files, file(from, to, timeMs)];
     from = to + 1;
-    const { bases, gone } = lineNeeds(entries, files, [{ unit: 'd', count: 3 }]);
+    const { bases, gone } = planChainRetention(entries, files, [{ unit: 'd', count: 3 }]);
     entries = entries.filter((e) => bases.has(e.name));
     files = files.filter(({ name }) => !gone.some((piece) => piece.name === name));
-    const pieces = linesIn(files).get(line) ?? [];
-    const ends = entries.map((e) => [e.revision, piecesBehind(pieces, e.revision).at(-1)?.to ?? e.revision] as const);
+    const pieces = groupSegmentsByChain(files).get(line) ?? [];
+    const ends = entries.map((e) => [e.revision, contiguousSegmentsAfter(pieces, e.revision).at(-1)?.to ?? e.revision] as const);
     for (let revision = to; revision > 0 && (madeMs[revision] ?? 0) > timeMs - 3 * day; revision--)
       if (!ends.some(([first, last]) => first <= revision && revision <= last))
         throw new Error(`hour ${hour}: revision ${revision} is lost`);
@@ -132,12 +132,12 @@ it('any moment of three days can be restored on each of 60 days, though one back
 it('keeps the changes behind a backup whose entry was not copied', async () => {
   const lone = 'etcd-20260102T030405Z-0000000a.db';
   const place = new MemoryPlace('place', () => 0);
-  const state = { ...stateOf(new Tail(20), false, { clusterId: 'c', timeMs: now, idle: 0 }), bases: [lone] };
-  place.put(lineFile(line), Buffer.from(JSON.stringify(state)));
+  const state = { ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 }), bases: [lone] };
+  place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   const entries = [base('next', 20, now)];
   const needs = async (): Promise<number> => {
-    const incomplete = await incompleteLines(place, await place.list(), entries);
-    return lineNeeds(entries, [file(6, 20, now - 9 * day)], [{ unit: 'd', count: 1 }], incomplete).gone.length;
+    const incomplete = await findChainsMissingManifest(place, await place.list(), entries);
+    return planChainRetention(entries, [file(6, 20, now - 9 * day)], [{ unit: 'd', count: 1 }], incomplete).gone.length;
   };
   expect(await needs()).toBe(1);
   place.put(lone, Buffer.from('x'));
@@ -147,29 +147,29 @@ it('keeps the changes behind a backup whose entry was not copied', async () => {
 it('tells that old changes made room when every whole backup stays', async () => {
   const place = new MemoryPlace('place', () => 0);
   for (const [i, timeMs] of [now, now + 10 * day, now + 11 * day].entries()) {
-    const stem = newStem(timeMs);
+    const stem = newBackupId(timeMs);
     const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: String(i) };
-    place.put(dataOf(stem), Buffer.from('x'));
+    place.put(backupDataFileName(stem), Buffer.from('x'));
     place.put(
-      entryOf(stem),
-      entryText({ ...ids, name: dataOf(stem), time: new Date(timeMs).toISOString(), revision: 10 + i * 10, bytes: 1, line }),
+      manifestFileName(stem),
+      encodeManifest({ ...ids, name: backupDataFileName(stem), time: new Date(timeMs).toISOString(), revision: 10 + i * 10, bytes: 1, line }),
     );
   }
   place.put(file(11, 20, now + day).name, Buffer.from('x'));
-  expect(await prune(backups, place, backups.parseKeep(['1d', '4w']), { clusterId: 'c', tell: () => undefined })).toBe(1);
+  expect(await pruneBackups(backups, place, backups.parseRetentionRules(['1d', '4w']), { clusterId: 'c', tell: () => undefined })).toBe(1);
   expect([...place.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
 });
 
 it('keeps the changes before the backup of a corrupt member', () => {
   const entries = [base('sound', 5, now), { ...base('corrupt', 20, now + day), corrupt: true }];
   const files = [file(6, 20, now + day - 1), file(21, 30, now + 9 * day), file(31, 40, now + 10 * day)];
-  const needs = lineNeeds(entries, files, [{ unit: 'd', count: 1 }]);
+  const needs = planChainRetention(entries, files, [{ unit: 'd', count: 1 }]);
   expect([[...needs.bases], needs.gone]).toEqual([['sound', 'corrupt'], []]);
 });
 
 it('lets the backups of a cluster go in which nothing changes', () => {
   const entries = Array.from({ length: 30 }, (_, i) => base(`day ${i}`, 5, now + i * (day + 1000))).reverse();
-  expect([...lineNeeds(entries, [], [{ unit: 'd', count: 2 }]).bases].sort()).toEqual(['day 27', 'day 28', 'day 29']);
+  expect([...planChainRetention(entries, [], [{ unit: 'd', count: 2 }]).bases].sort()).toEqual(['day 27', 'day 28', 'day 29']);
 });
 
 it('lets old changes go at any hour when --keep reaches back less than a day', () => {
@@ -177,18 +177,18 @@ it('lets old changes go at any hour when --keep reaches back less than a day', (
   const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * (day + 1000) + 0.6 * day));
   for (const files of [[], days.slice(0, 8).map((i) => file(i * 10 + 1, i * 10 + 10, now + (i + 1.5) * day))])
     for (const rule of [{ unit: 'h', count: 1 } as const, { unit: 'h', count: 12 } as const, { unit: 'd', count: 1 } as const])
-      expect([...lineNeeds(entries, files, [rule]).bases].length, JSON.stringify(rule)).toBeLessThanOrEqual(3);
+      expect([...planChainRetention(entries, files, [rule]).bases].length, JSON.stringify(rule)).toBeLessThanOrEqual(3);
 });
 
 it('keeps a backup whose first changes are on their way', () => {
   const entries = [base('first', 5, now - 1000), base('second', 9, now)];
-  expect([...lineNeeds(entries, [], [{ unit: 'h', count: 1 }]).bases]).toEqual(['first', 'second']);
+  expect([...planChainRetention(entries, [], [{ unit: 'h', count: 1 }]).bases]).toEqual(['first', 'second']);
 });
 
 it('names changes that no listed backup leads to', () => {
   const files = [file(6, 9), file(10, 12)];
-  expect(loneChanges(files, [base('other', 5, now, '11111111')])).toEqual([
+  expect(describeOrphanedChains(files, [base('other', 5, now, '11111111')])).toEqual([
     `changes from revision 6 to 12 cannot be restored: no listed backup leads to them; if one lost its .json, add "line": "${line}" to the new one`,
   ]);
-  expect(loneChanges(files, [base('first', 5, now)])).toEqual([]);
+  expect(describeOrphanedChains(files, [base('first', 5, now)])).toEqual([]);
 });

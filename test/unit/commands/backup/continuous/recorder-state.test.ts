@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { judgeWatch, nextState } from '../../../../../src/commands/backup/continuous/recorder-state.ts';
+import { classifyWatchProgress, nextRecorderState } from '../../../../../src/commands/backup/continuous/recorder-state.ts';
 
 const healthy = { hasEnded: false, isStopRequested: false, isBufferFull: false, hasFault: false, hasBase: true, isWatchOpen: true };
 
@@ -12,14 +12,14 @@ it.each([
   [{ isStopRequested: true, isBufferFull: true }, 'draining'],
   [{ hasEnded: true, isStopRequested: true }, 'stopped'],
 ] as const)('with %j, the recorder is %s', (facts, state) => {
-  expect(nextState('following', { ...healthy, ...facts })).toBe(state);
-  expect(nextState('stopped', { ...healthy, ...facts })).toBe('stopped');
+  expect(nextRecorderState('following', { ...healthy, ...facts })).toBe(state);
+  expect(nextRecorderState('stopped', { ...healthy, ...facts })).toBe('stopped');
 });
 
 it('gives up a watch only if it delivers nothing although there are changes', () => {
   const before = { revision: 5, partialRows: 2, atMs: 0 };
-  expect([5000, 10_000, 25_000].map((atMs) => judgeWatch(before, { ...before, atMs }, false))).toEqual(['waiting', 'slow', 'stuck']);
+  expect([5000, 10_000, 25_000].map((atMs) => classifyWatchProgress(before, { ...before, atMs }, false))).toEqual(['waiting', 'slow', 'stuck']);
   const late = { ...before, atMs: 25_000 };
-  expect(judgeWatch(before, late, true)).toBe('healthy');
-  for (const progress of [{ revision: 6 }, { partialRows: 3 }]) expect(judgeWatch(before, { ...late, ...progress }, false)).toBe('healthy');
+  expect(classifyWatchProgress(before, late, true)).toBe('healthy');
+  for (const progress of [{ revision: 6 }, { partialRows: 3 }]) expect(classifyWatchProgress(before, { ...late, ...progress }, false)).toBe('healthy');
 });

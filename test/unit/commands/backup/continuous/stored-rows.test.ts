@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { type WatchResponse as Message, WatchResponse } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { type Event, KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
-import type { Init } from '../../../../../src/api/proto-io.ts';
-import { watchStoredRows } from '../../../../../src/commands/backup/continuous/stored-rows.ts';
+import type { MessageInit } from '../../../../../src/api/proto-io.ts';
+import { storedRowsWatchMethod } from '../../../../../src/commands/backup/continuous/stored-rows.ts';
 
-const { decode } = watchStoredRows.response;
+const { decode } = storedRowsWatchMethod.response;
 const kv = { key: Buffer.from('k'), createRevision: 3, modRevision: 2 ** 40, version: 300, value: Buffer.alloc(1000, 7), lease: -5n };
 
 it('gives the bytes of each row, its revision and its lease', () => {
@@ -21,7 +21,7 @@ it('gives the bytes of each row, its revision and its lease', () => {
   expect(read.rows.map(({ value }) => Buffer.from(value))).toEqual([kv, { key: deleted.key }].map((row) => KeyValue.encode(row)));
 });
 
-it.each<[string, Init<KeyValue>, Init<Event>?]>([
+it.each<[string, MessageInit<KeyValue>, MessageInit<Event>?]>([
   ['the usual one', {}],
   ['a long key', { key: Buffer.alloc(200, 'k') }],
   ['an empty value', { value: new Uint8Array(0) }],
@@ -57,7 +57,7 @@ it('reads the message of many revisions that a member has gathered', () => {
   );
 });
 
-it.each<Init<Message>>([
+it.each<MessageInit<Message>>([
   { watchId: 1, created: true },
   { watchId: 1, canceled: true, compactRevision: 500, cancelReason: 'etcdserver: no leader' },
   { watchId: -1 },

@@ -1,7 +1,7 @@
 // The list of rows that a compaction left: sorted, packed, and read again.
 import { describe, expect, it } from 'vitest';
 import { writeVarint } from '../../../../../src/base/varint.ts';
-import { KeptRowReader, KeptRows, TooManyRows } from '../../../../../src/commands/backup/difference/kept-rows.ts';
+import { RetainedRowReader, RetainedRowSet, TooManyRetainedRowsError } from '../../../../../src/commands/backup/difference/kept-rows.ts';
 import { random } from '../../../../support/random.ts';
 
 type Row = readonly [main: number, sub: number];
@@ -15,7 +15,7 @@ function encoded(rows: readonly Row[]): Buffer {
 
 function read(packed: Uint8Array): Row[] {
   const rows: Row[] = [];
-  for (const reader = new KeptRowReader(packed, 'x'); reader.main !== Infinity; reader.next()) rows.push([reader.main, reader.sub]);
+  for (const reader = new RetainedRowReader(packed, 'x'); reader.main !== Infinity; reader.next()) rows.push([reader.main, reader.sub]);
   return rows;
 }
 
@@ -28,20 +28,20 @@ it('rows come back in order, whatever order they arrive in', () => {
       const row: Row = [1 + Math.floor(next() * mainMax), Math.floor(next() ** 8 * subs)];
       all.set(row.join(), row);
     }
-    const kept = new KeptRows();
+    const kept = new RetainedRowSet();
     const rows = [...all.values()];
     for (let i = 0; i < rows.length; i += 700) kept.add(encoded(rows.slice(i, i + 700)));
     expect(kept.count).toBe(rows.length);
     expect(read(kept.pack())).toEqual(rows.sort(([a, x], [b, y]) => a - b || x - y));
   }
-  expect(read(new KeptRows().pack())).toEqual([]);
+  expect(read(new RetainedRowSet().pack())).toEqual([]);
 });
 
 it('a list of several megabytes loses no row', () => {
   const count = 1_200_000;
-  const kept = new KeptRows();
+  const kept = new RetainedRowSet();
   for (let main = count; main > 0; main--) kept.addRow(main, main % 3);
-  const reader = new KeptRowReader(kept.pack(), 'x');
+  const reader = new RetainedRowReader(kept.pack(), 'x');
   let main = 1;
   for (; reader.main === main && reader.sub === main % 3; main++) reader.next();
   expect([main, reader.main]).toEqual([count + 1, Infinity]);
@@ -52,11 +52,11 @@ describe('only a whole backup is possible', () => {
     ['with a very high revision', [2 ** 44, 0]],
     ['after a transaction of a million writes', [7, 2 ** 20]],
   ] as const)('%s', (_what, row) => {
-    expect(() => new KeptRows().add(encoded([row]))).toThrow(TooManyRows);
+    expect(() => new RetainedRowSet().add(encoded([row]))).toThrow(TooManyRetainedRowsError);
   });
 });
 
 it('a list that was cut short is no list', () => {
-  expect(() => new KeptRows().add(Buffer.from([5]))).toThrow('cut short');
+  expect(() => new RetainedRowSet().add(Buffer.from([5]))).toThrow('cut short');
   expect(() => read(Buffer.from('no list'))).toThrow('x cannot be unpacked');
 });

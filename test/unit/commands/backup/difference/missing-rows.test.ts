@@ -1,20 +1,20 @@
 // A difference is of use only with the whole backup that it was made for.
 import { describe, expect, it } from 'vitest';
-import { Difference, differenceHead, type WholeBackup } from '../../../../../src/commands/backup/difference/difference.ts';
-import { KeptRows } from '../../../../../src/commands/backup/difference/kept-rows.ts';
+import { DifferentialBackup, encodeDifferentialHeader, type FullBackupRef } from '../../../../../src/commands/backup/difference/difference.ts';
+import { RetainedRowSet } from '../../../../../src/commands/backup/difference/kept-rows.ts';
 import { fileOf } from '../../../../support/bytes-file.ts';
 
-const since: WholeBackup = { name: 'etcd-20260102T030405Z-0000000a.db', bytes: 1, sha256: '', revision: 20 };
+const since: FullBackupRef = { name: 'etcd-20260102T030405Z-0000000a.db', bytes: 1, sha256: '', revision: 20 };
 
-function rows(...all: readonly (readonly [main: number, sub: number])[]): KeptRows {
-  const kept = new KeptRows();
+function rows(...all: readonly (readonly [main: number, sub: number])[]): RetainedRowSet {
+  const kept = new RetainedRowSet();
   for (const [main, sub] of all) kept.addRow(main, sub);
   return kept;
 }
 
 /** What a compaction at 10 left: 3.0, 5.1 and all from 10 on. */
-const head = differenceHead(since, 10, rows([5, 1], [3, 0]));
-const difference = Difference.in(fileOf(head, 'later.db'));
+const head = encodeDifferentialHeader(since, 10, rows([5, 1], [3, 0]));
+const difference = DifferentialBackup.in(fileOf(head, 'later.db'));
 
 it.each([
   ['exactly these', rows([3, 0], [5, 1], [10, 0], [20, 0])],
@@ -34,16 +34,16 @@ it.each([
 
 it('one flipped bit never makes it a list of other rows', () => {
   const all = rows(...Array.from({ length: 300 }, (_, i) => [2 * i + 1, 0] as const));
-  const whole = differenceHead({ ...since, revision: 900 }, 700, all);
+  const whole = encodeDifferentialHeader({ ...since, revision: 900 }, 700, all);
   const from = whole.length - all.pack().length;
   for (let bit = 0; bit < 8 * (whole.length - from); bit++) {
     const bytes = Buffer.from(whole);
     const at = from + (bit >>> 3);
     bytes[at] = (bytes[at] as number) ^ (1 << (bit & 7));
-    expect(() => Difference.in(fileOf(bytes))).toThrow('damaged');
+    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow('damaged');
   }
   const compacted = Buffer.from(whole.toString('latin1').replace('"compacted":700', '"compacted":300'), 'latin1');
-  expect(() => Difference.in(fileOf(compacted))).toThrow('damaged');
+  expect(() => DifferentialBackup.in(fileOf(compacted))).toThrow('damaged');
 });
 
 describe('a file', () => {
@@ -54,7 +54,7 @@ describe('a file', () => {
   };
 
   it('that begins otherwise is a whole backup', () => {
-    expect([Difference.in(fileOf(changed(0, 0))), Difference.in(fileOf(head.subarray(0, 9)))]).toEqual([undefined, undefined]);
+    expect([DifferentialBackup.in(fileOf(changed(0, 0))), DifferentialBackup.in(fileOf(head.subarray(0, 9)))]).toEqual([undefined, undefined]);
   });
 
   it.each([
@@ -63,6 +63,6 @@ describe('a file', () => {
     ['with another description', changed(16, 0), 'x was altered, damaged or cut short'],
     ['with a very long one', changed(15, 1), 'x was altered, damaged or cut short'],
   ])('%s is refused', (_what, bytes, why) => {
-    expect(() => Difference.in(fileOf(bytes))).toThrow(why);
+    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(why);
   });
 });

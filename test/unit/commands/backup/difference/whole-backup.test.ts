@@ -1,14 +1,14 @@
 // Which whole backup a new one continues, and that nobody removes it meanwhile.
 import { expect, it } from 'vitest';
 import * as backups from '../../../../../src/commands/backup/backups.ts';
-import type { Entry } from '../../../../../src/commands/backup/catalogue.ts';
-import type { BackupFile } from '../../../../../src/commands/backup/difference/backup-file.ts';
-import { differenceHead } from '../../../../../src/commands/backup/difference/difference.ts';
-import { KeptRows } from '../../../../../src/commands/backup/difference/kept-rows.ts';
-import { removable, wholeFor } from '../../../../../src/commands/backup/difference/whole-backup.ts';
-import type { Place } from '../../../../../src/commands/backup/place.ts';
-import { prune } from '../../../../../src/commands/backup/prune.ts';
-import type { Tracer } from '../../../../../src/commands/backup/trace.ts';
+import type { Manifest } from '../../../../../src/commands/backup/catalogue.ts';
+import type { DecryptedBackup } from '../../../../../src/commands/backup/difference/backup-file.ts';
+import { encodeDifferentialHeader } from '../../../../../src/commands/backup/difference/difference.ts';
+import { RetainedRowSet } from '../../../../../src/commands/backup/difference/kept-rows.ts';
+import { filterRemovableBackups, chooseBaseFullBackup } from '../../../../../src/commands/backup/difference/whole-backup.ts';
+import type { BackupStorage } from '../../../../../src/commands/backup/place.ts';
+import { pruneBackups } from '../../../../../src/commands/backup/prune.ts';
+import type { Fingerprinter } from '../../../../../src/commands/backup/trace.ts';
 import { MemoryPlace } from '../../../../support/backup-place.ts';
 import { ModelStore } from '../../../../support/model-store.ts';
 import { random } from '../../../../support/random.ts';
@@ -17,7 +17,7 @@ const hourMs = 3_600_000;
 const trace = { term: 2, index: 9, below: 0, keys: '', tail: '' };
 const megabytes = 10 * 2 ** 20;
 
-function entry(n: number, more: Partial<Entry> = {}): Entry {
+function entry(n: number, more: Partial<Manifest> = {}): Manifest {
   const name = `etcd-20260102T0${n}0000Z-0000000${n}.db`;
   const timeMs = n * hourMs;
   const fixed = { format: 1, time: '', host: 'h', memberId: 'm', version: '3.7.1', sha256: String(n).repeat(64), clusterId: 'c' };
@@ -28,8 +28,8 @@ it('the last whole backup is continued, unless it is old, or the difference larg
   const whole = entry(1);
   const small = entry(2, { since: whole.name, bytes: 4 * 2 ** 20 });
   const options = { clusterId: 'c', nowMs: 3 * hourMs, everyMs: 3 * hourMs, note: undefined };
-  const chosen = (entries: readonly Entry[], more: Partial<typeof options> = {}): string | undefined =>
-    wholeFor({ entries, problems: [] }, { ...options, ...more })?.name;
+  const chosen = (entries: readonly Manifest[], more: Partial<typeof options> = {}): string | undefined =>
+    chooseBaseFullBackup({ entries, problems: [] }, { ...options, ...more })?.name;
   expect([chosen([whole]), chosen([small, whole])]).toEqual([whole.name, whole.name]);
   expect([chosen([]), chosen([whole], { clusterId: 'other' }), chosen([whole], { everyMs: hourMs })]).toEqual([
     undefined,
@@ -47,7 +47,7 @@ it('the last whole backup is continued, unless it is old, or the difference larg
   // It opens with the same key.
   const sealed = entry(1, { keyId: 'k1' });
   const withKey = (keyId: string, recipients?: readonly string[]): string | undefined =>
-    wholeFor({ entries: [sealed], problems: [] }, { ...options, note: { keyId, ...(recipients && { recipients }) } })?.name;
+    chooseBaseFullBackup({ entries: [sealed], problems: [] }, { ...options, note: { keyId, ...(recipients && { recipients }) } })?.name;
   expect([withKey('k1'), withKey('k2'), withKey('age', [])]).toEqual([sealed.name, undefined, undefined]);
 });
 
@@ -57,20 +57,20 @@ it('a whole backup stays with those that need it, and goes after them', () => {
   const last = entry(4);
   const all = [last, other, one, whole];
   const files = all.map(({ name, bytes }) => ({ name, bytes, changedMs: 0 }));
-  const names = (gone: readonly Entry[], there = files): string[] => removable(gone, all, there).map((e) => e.name);
+  const names = (gone: readonly Manifest[], there = files): string[] => filterRemovableBackups(gone, all, there).map((e) => e.name);
   expect(names([whole, one])).toEqual([one.name]);
   expect(names([whole, one, other])).toEqual([one.name, other.name, whole.name]);
   // One without an entry may need any that was there before it.
   const lone = { name: 'etcd-20260102T013000Z-0000000a.db', bytes: 1, changedMs: 0 };
   expect(names([whole, one, other, last], [...files, lone])).toEqual([one.name, other.name, last.name]);
   const told: string[] = [];
-  removable([whole, one, other, last], all, [...files, lone], (line) => told.push(line));
-  removable([last], all, [...files, lone], (line) => told.push(line));
+  filterRemovableBackups([whole, one, other, last], all, [...files, lone], (line) => told.push(line));
+  filterRemovableBackups([last], all, [...files, lone], (line) => told.push(line));
   expect(told).toEqual([`kept 1 old backup: ${lone.name} may need one of them\n`]);
 });
 
 /** The place with pauses, so that two runs come between one another at any point. */
-function slow(place: Place, next: () => number): Place {
+function slow(place: BackupStorage, next: () => number): BackupStorage {
   const slowness = 1 + 9 * next();
   const pause = async (): Promise<void> => {
     for (let n = Math.floor(next() * slowness); n > 0; n--) await new Promise((resolve) => setImmediate(resolve));
@@ -103,14 +103,14 @@ it('a run that continues a whole backup, and one that removes it, give way to on
     const place = new MemoryPlace('place', () => nowMs);
     const store = new ModelStore();
     const states: ModelStore[] = [];
-    const check = async (file: BackupFile, tracer: Tracer): Promise<{ readonly revision: number }> => {
+    const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
       const text = Buffer.alloc(file.size());
       file.read(text, 0);
       const [number, after] = text.toString('latin1').trim().split(' ').map(Number);
       states[number ?? 0]?.show(tracer, after);
       return { revision: 0 };
     };
-    const run = async (at: Place, everyMs: number): Promise<Entry> => {
+    const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
       const { entry: made, marksServed = [] } = await backups.makeBackup({
         place: at,
         key: undefined,
@@ -119,7 +119,7 @@ it('a run that continues a whole backup, and one that removes it, give way to on
         wholeEveryMs: everyMs,
         take: async (write, _restart, mark, wholeOf) => {
           const since = await wholeOf('c');
-          if (since !== undefined) write(differenceHead(since, 0, new KeptRows()));
+          if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
           write(Buffer.from(`${states.push(store.copy()) - 1} ${since?.revision ?? 0}`));
           store.grant(mark);
           return { clusterId: 'c', memberId: 'm', version: '3.7.1', since };
@@ -134,16 +134,16 @@ it('a run that continues a whole backup, and one that removes it, give way to on
     nowMs += 60_000;
     store.put('b', '1');
     const making = run(slow(place, next), hourMs).catch((error: unknown) => {
-      if (!(error instanceof backups.NotContinued)) throw error;
+      if (!(error instanceof backups.BaseMismatch)) throw error;
     });
     const clearing = (async () => {
       // Another whole one takes the place of the first.
       const at = slow(place, next);
       const made = await run(at, 0);
-      await prune(backups, at, backups.parseKeep(['1h']), { clusterId: 'c', made, tell: () => undefined });
+      await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), { clusterId: 'c', made, tell: () => undefined });
     })();
     await Promise.all([making, clearing]);
-    const { entries, problems } = await backups.readCatalogue(place);
+    const { entries, problems } = await backups.readBackupCatalog(place);
     expect(problems, `seed ${seed}`).toEqual([]);
     if (entries.some((e) => e.since === whole.name)) counts.continued++;
     if (!entries.some((e) => e.name === whole.name)) counts.removed++;

@@ -10,14 +10,14 @@ import {
 } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../../src/base/bytes.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../../src/base/bytes.ts';
 import { RealClock } from '../../../../../src/host/real-clock.ts';
 import type { UnaryCall } from '../../../../../src/wire/call.ts';
 import { Services } from '../lone-member.ts';
 import { until } from '../../../../support/wait.mjs';
 
 const rows = 3000;
-const everything = { key: utf8('k'), rangeEnd: utf8('l'), serializable: true };
+const everything = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), serializable: true };
 const keyOf = (i: number): string => `k${String(i).padStart(4, '0')}`;
 
 /** A millisecond goes by between two looks, so that all long work pauses; and turns are counted. */
@@ -41,7 +41,7 @@ beforeEach(() => {
   clock = new SlowClock();
   services = new Services({ clock });
   const txn = services.member.kv.write();
-  for (let i = 0; i < rows; i++) txn.put(utf8(keyOf(i)), utf8(String((i * 7919) % rows).padStart(4, '0')), 0n);
+  for (let i = 0; i < rows; i++) txn.put(utf8Bytes(keyOf(i)), utf8Bytes(String((i * 7919) % rows).padStart(4, '0')), 0n);
   txn.end();
 });
 
@@ -88,7 +88,7 @@ describe('a range', () => {
     await until(() => call.answer !== undefined);
     const { kvs } = RangeResponse.decode(call.answer!);
     expect(kvs).toHaveLength(count);
-    if (count === 2) expect(kvs.map((kv) => latin1(kv.value))).toEqual(['2999', '2998']);
+    if (count === 2) expect(kvs.map((kv) => bytesToLatin1(kv.value))).toEqual(['2999', '2998']);
     expect(call.answerTurn - call.readTurn).toBeGreaterThanOrEqual(turns);
     expect(call.connectionLoad.largeReads).toBe(0);
   });
@@ -116,8 +116,8 @@ describe('a txn that reads very many rows', () => {
     const [first, second, third] = responses.map((r) => r.responseRange!);
     expect([header?.revision, first?.header?.revision, third?.header?.revision]).toEqual([2, 2, 2]);
     expect([first?.count, second?.count, third?.kvs.length]).toEqual([rows, rows, rows]);
-    expect(first?.kvs.map((kv) => latin1(kv.key))).toEqual(Array.from({ length: rows }, (_, i) => keyOf(i)));
-    expect([...first!.kvs, ...third!.kvs].some((kv) => latin1(kv.value) === 'later')).toBe(false);
+    expect(first?.kvs.map((kv) => bytesToLatin1(kv.key))).toEqual(Array.from({ length: rows }, (_, i) => keyOf(i)));
+    expect([...first!.kvs, ...third!.kvs].some((kv) => bytesToLatin1(kv.value) === 'later')).toBe(false);
   });
 
   it('begins anew when its revision is compacted on the way', async () => {
@@ -130,7 +130,7 @@ describe('a txn that reads very many rows', () => {
     const { header, responses } = TxnResponse.decode(call.answer!);
     expect(header?.revision).toBe(3);
     expect(responses[0]?.responseRange?.kvs).toHaveLength(rows);
-    expect(latin1(responses[0]!.responseRange!.kvs[0]!.value)).toBe('later');
+    expect(bytesToLatin1(responses[0]!.responseRange!.kvs[0]!.value)).toBe('later');
     // One that was asked for by its number stays compacted.
     const old = txn({ revision: 2 });
     await until(() => old.failed !== undefined);

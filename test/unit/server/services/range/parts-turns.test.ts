@@ -1,17 +1,17 @@
 // Answers in parts take turns: each has two milliseconds, all together four in one turn of the loop, and one whose client is slow waits for it.
 import { beforeEach, expect, it } from 'vitest';
-import type { UnreadRows } from '../../../../../src/server/mvcc/unread-rows.ts';
+import type { LazyRangeRows } from '../../../../../src/server/mvcc/unread-rows.ts';
 import type { ServiceContext } from '../../../../../src/server/services/context.ts';
-import { RangeParts } from '../../../../../src/server/services/range/sent-in-parts.ts';
+import { ChunkedRangeSender } from '../../../../../src/server/services/range/sent-in-parts.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;
-let parts: RangeParts;
+let parts: ChunkedRangeSender;
 /** Who read, and for how long it might. */
 let reads: string[];
 beforeEach(() => {
   clock = new FakeClock();
-  parts = new RangeParts({ member: { clock } } as unknown as ServiceContext);
+  parts = new ChunkedRangeSender({ member: { clock } } as unknown as ServiceContext);
   reads = [];
 });
 
@@ -37,7 +37,7 @@ class Answer {
     this.#readMs = readMs;
   }
   begin(): this {
-    parts.answer(this as never, [new Uint8Array(1)], this as unknown as UnreadRows, [new Uint8Array(2)]);
+    parts.answer(this as never, [new Uint8Array(1)], this as unknown as LazyRangeRows, [new Uint8Array(2)]);
     return this;
   }
   replyBegin(bytes: number): boolean {

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { sharedBytesMax, type SharedChunk, SharedChunks } from '../../../../../src/server/services/range/shared-chunks.ts';
+import { sharedChunkBytesMax, type SharedRangeChunk, RangeChunkCache } from '../../../../../src/server/services/range/shared-chunks.ts';
 
-const chunkOf = (bytes: number): SharedChunk => ({ chunk: { parts: [], rows: 1, bytes, isLast: false }, nextKey: new Uint8Array(1) });
+const chunkOf = (bytes: number): SharedRangeChunk => ({ chunk: { parts: [], rows: 1, bytes, isLast: false }, nextKey: new Uint8Array(1) });
 
 it('keeps chunks only for streams of the same list, and only while there are several', () => {
-  const shared = new SharedChunks();
+  const shared = new RangeChunkCache();
   const [first, other, chunk] = [shared.join('list'), shared.join('other'), chunkOf(1)];
   first.offer(0, chunk);
   const second = shared.join('list');
@@ -16,14 +16,14 @@ it('keeps chunks only for streams of the same list, and only while there are sev
 });
 
 it('has one limit for all lists, and room again when a list has ended', () => {
-  const shared = new SharedChunks();
+  const shared = new RangeChunkCache();
   const [a, a2, b] = [shared.join('a'), shared.join('a'), shared.join('b')];
   shared.join('b');
-  a.offer(0, chunkOf(sharedBytesMax));
+  a.offer(0, chunkOf(sharedChunkBytesMax));
   b.offer(0, chunkOf(1));
-  expect([a2.get(0)?.chunk.bytes, b.get(0)]).toEqual([sharedBytesMax, undefined]);
+  expect([a2.get(0)?.chunk.bytes, b.get(0)]).toEqual([sharedChunkBytesMax, undefined]);
   a.leave();
   a2.leave();
-  b.offer(0, chunkOf(sharedBytesMax));
+  b.offer(0, chunkOf(sharedChunkBytesMax));
   expect(b.get(0)).toBeDefined();
 });

@@ -1,20 +1,20 @@
 import { beforeEach, expect, it } from 'vitest';
-import { starvedMs, type Streaming, StreamTurns } from '../../../../../src/server/services/range/stream-turns.ts';
+import { streamStarvationMs, type ScheduledRangeStream, RangeStreamScheduler } from '../../../../../src/server/services/range/stream-turns.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;
-let turns: StreamTurns;
+let turns: RangeStreamScheduler;
 let steps: string;
 beforeEach(() => {
   clock = new FakeClock({ startMs: 1000 });
-  turns = new StreamTurns(clock);
+  turns = new RangeStreamScheduler(clock);
   steps = '';
 });
 
 /** Sends one row a step, and then has the state `after`. */
-class Stream implements Streaming {
-  state: Streaming['state'] = 'ready';
-  after: Streaming['state'] = 'ready';
+class Stream implements ScheduledRangeStream {
+  state: ScheduledRangeStream['state'] = 'ready';
+  after: ScheduledRangeStream['state'] = 'ready';
   connection: object = {};
   readySinceMs = clock.mono();
   rowsLeft: number;
@@ -76,12 +76,12 @@ it('lets a long stream send although shorter ones keep its connection busy', () 
   const long = new Stream('b', 1000, { connection: short.connection, after: 'sending' });
   const sinceMs = long.readySinceMs;
   clock.settle(() => steps === 'ab', 1000);
-  expect(clock.mono() - sinceMs).toBe(starvedMs);
+  expect(clock.mono() - sinceMs).toBe(streamStarvationMs);
 });
 
 it('leaves every second turn to the shortest stream while others starve, and serves those in order', () => {
   const starving = (name: string, rows: number, ms: number): Stream =>
-    new Stream(name, rows, { after: 'held', readySinceMs: clock.mono() - starvedMs - ms });
+    new Stream(name, rows, { after: 'held', readySinceMs: clock.mono() - streamStarvationMs - ms });
   starving('b', 100, 2);
   starving('a', 200, 3);
   starving('c', 50, 1);

@@ -8,10 +8,10 @@ import {
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import type { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
 import { errors } from '../../../../../src/api/status.ts';
-import { latin1, utf8 } from '../../../../../src/base/bytes.ts';
-import { rowKey } from '../../../../../src/server/mvcc/key-value.ts';
-import { revisionKey } from '../../../../../src/store/bbolt/revision-key.ts';
-import { CorruptError } from '../../../../../src/store/backend.ts';
+import { bytesToLatin1, utf8Bytes } from '../../../../../src/base/bytes.ts';
+import { readRowKey } from '../../../../../src/server/mvcc/key-value.ts';
+import { encodeRevisionKey } from '../../../../../src/store/bbolt/revision-key.ts';
+import { StoreCorruptError } from '../../../../../src/store/backend.ts';
 import type { ServerConfig } from '../../../../../src/server/config/config.ts';
 import { ModelBackend } from '../../mvcc/model-backend.ts';
 import { noAuth, type Opened, Services } from '../lone-member.ts';
@@ -27,10 +27,10 @@ function start(valueBytes: number, options: ConstructorParameters<typeof Service
   services = new Services(options);
   const { kv } = services.member;
   const txn = kv.write();
-  all.forEach((key, i) => txn.put(utf8(key), utf8(String(i).padStart(valueBytes, '0')), 0n));
+  all.forEach((key, i) => txn.put(utf8Bytes(key), utf8Bytes(String(i).padStart(valueBytes, '0')), 0n));
   txn.end();
   const later = kv.write();
-  later.put(utf8(keyOf(0)), utf8('0'.repeat(valueBytes + 1)), 0n);
+  later.put(utf8Bytes(keyOf(0)), utf8Bytes('0'.repeat(valueBytes + 1)), 0n);
   later.end();
 }
 beforeEach(() => start(2));
@@ -38,13 +38,13 @@ beforeEach(() => start(2));
 type Stream = Opened<RangeRequest, { rangeResponse: unknown }>;
 function open(request: Partial<RangeRequest>): Stream {
   const stream = services.stream(KV.rangeStream);
-  stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+  stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
   return stream as unknown as Stream;
 }
 /** The chunks: their keys, and what the last one tells. */
 async function read(request: Partial<RangeRequest>) {
   const stream = services.stream(KV.rangeStream);
-  stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+  stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
   await until(() => stream.end !== undefined);
   const chunks = stream.got.map((m) => m.rangeResponse!);
   const last = chunks.at(-1);
@@ -53,7 +53,7 @@ async function read(request: Partial<RangeRequest>) {
     end: stream.end,
     sizes: chunks.map((c) => c.kvs.length),
     kvs: chunks.flatMap((c) => c.kvs),
-    keys: chunks.flatMap((c) => c.kvs.map((kv) => latin1(kv.key))),
+    keys: chunks.flatMap((c) => c.kvs.map((kv) => bytesToLatin1(kv.key))),
     tail: [last?.header?.revision, last?.more, last?.count],
   };
 }
@@ -82,8 +82,8 @@ describe('in key order', () => {
 
   it('reads at the revision that was asked for, and tells the newest', async () => {
     const old = await read({ revision: 2 });
-    expect([latin1(old.kvs[0]!.value), old.tail]).toEqual(['00', [3, false, keys]]);
-    expect(latin1((await read({})).kvs[0]!.value)).toBe('000');
+    expect([bytesToLatin1(old.kvs[0]!.value), old.tail]).toEqual(['00', [3, false, keys]]);
+    expect(bytesToLatin1((await read({})).kvs[0]!.value)).toBe('000');
     expect((await read({ revision: 4 })).end).toEqual(errors.futureRev);
   });
 
@@ -94,8 +94,8 @@ describe('in key order', () => {
   });
 
   it('gives one key, or none', async () => {
-    expect(await read({ key: utf8('k03'), rangeEnd: new Uint8Array(0) })).toMatchObject({ keys: ['k03'], tail: [3, false, 1] });
-    expect(await read({ key: utf8('a'), rangeEnd: utf8('b') })).toMatchObject({ sizes: [0], tail: [3, false, 0] });
+    expect(await read({ key: utf8Bytes('k03'), rangeEnd: new Uint8Array(0) })).toMatchObject({ keys: ['k03'], tail: [3, false, 1] });
+    expect(await read({ key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') })).toMatchObject({ sizes: [0], tail: [3, false, 0] });
   });
 });
 
@@ -134,7 +134,7 @@ describe('sorted by something else', () => {
   });
 
   it('sorts what is in one chunk', async () => {
-    const answer = await read({ rangeEnd: utf8('k05'), sortTarget: Target.MOD });
+    const answer = await read({ rangeEnd: utf8Bytes('k05'), sortTarget: Target.MOD });
     expect(answer.keys).toEqual(['k01', 'k02', 'k03', 'k04', 'k00']);
     expect(answer.tail).toEqual([3, false, 5]);
     expect(await read({ sortTarget: Target.MOD, countOnly: true })).toMatchObject({ sizes: [0], tail: [3, false, keys] });
@@ -187,14 +187,14 @@ it.each([Target.KEY, Target.VALUE])('ends when roles changed on the way, sorted 
 });
 
 describe('many at once', () => {
-  const brief = (kvs: readonly KeyValue[]): string[] => kvs.map(({ key, value }) => `${latin1(key)} ${latin1(value)}`);
+  const brief = (kvs: readonly KeyValue[]): string[] => kvs.map(({ key, value }) => `${bytesToLatin1(key)} ${bytesToLatin1(value)}`);
 
   /** Opens streams whose clients begin to read when all are open. */
   async function together(requests: readonly Partial<RangeRequest>[], meanwhile = (): unknown => undefined) {
     const streams = requests.map((request) => {
       const stream = services.stream(KV.rangeStream);
       stream.stream.pause();
-      stream.stream.send({ key: utf8('k'), rangeEnd: utf8('l'), ...request });
+      stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
       return stream;
     });
     await services.put('a');
@@ -217,8 +217,8 @@ describe('many at once', () => {
 
   it('get what each has asked for', async () => {
     start(10_000);
-    const kinds = [{}, { revision: 2 }, { keysOnly: true }, { limit: 12 }, { limit: -1 }, { countOnly: true }, { key: utf8('k02') }];
-    const requests = [...kinds, { rangeEnd: utf8('k23') }].flatMap((request) => [request, request, request]);
+    const kinds = [{}, { revision: 2 }, { keysOnly: true }, { limit: 12 }, { limit: -1 }, { countOnly: true }, { key: utf8Bytes('k02') }];
+    const requests = [...kinds, { rangeEnd: utf8Bytes('k23') }].flatMap((request) => [request, request, request]);
     const alone = [];
     for (const request of requests) alone.push(brief((await read(request)).kvs));
     expect((await together(requests)).map((answer) => answer.kvs)).toEqual(alone);
@@ -238,11 +238,11 @@ describe('when a snapshot replaces the store on the way', () => {
   function received(): ModelBackend {
     const { backend } = services.member;
     const next = new ModelBackend();
-    const gone = { key: utf8('gone'), kv: utf8('gone'), lease: 0n };
+    const gone = { key: utf8Bytes('gone'), kv: utf8Bytes('gone'), lease: 0n };
     next.append({ main: 1, sub: 0, tombstone: true, ...gone });
     const rows = backend.scan(0, Infinity);
     for (let row = rows.next(); row !== undefined; row = rows.next())
-      next.append({ ...row, key: rowKey(row.value), kv: row.value, lease: 0n });
+      next.append({ ...row, key: readRowKey(row.value), kv: row.value, lease: 0n });
     rows.close();
     next.kill(gone.key, { main: 1, sub: 0 });
     return next;
@@ -262,7 +262,7 @@ describe('when a snapshot replaces the store on the way', () => {
       (m) => m.rangeResponse.kvs,
     );
     expect(chunks.length).toBeGreaterThan(sent + 1);
-    expect(chunks.flat().map((kv) => `${latin1(kv.key)} ${Number(latin1(kv.value))}`)).toEqual(all.map((key, i) => `${key} ${i}`));
+    expect(chunks.flat().map((kv) => `${bytesToLatin1(kv.key)} ${Number(bytesToLatin1(kv.value))}`)).toEqual(all.map((key, i) => `${key} ${i}`));
   });
 
   it('it ends when its revision is compacted there', async () => {
@@ -271,8 +271,8 @@ describe('when a snapshot replaces the store on the way', () => {
     stream.stream.pause();
     await services.put('k01', 'written since');
     const next = received();
-    next.put('meta', utf8('finishedCompactRev'), revisionKey(4, 0));
-    next.put('meta', utf8('scheduledCompactRev'), revisionKey(4, 0));
+    next.put('meta', utf8Bytes('finishedCompactRev'), encodeRevisionKey(4, 0));
+    next.put('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(4, 0));
     services.member.kv.restore(next);
     stream.stream.resume();
     await until(() => stream.end !== undefined);
@@ -282,7 +282,7 @@ describe('when a snapshot replaces the store on the way', () => {
 
 it('a damaged row ends the stream with its name, and nothing else', async () => {
   const { kv, backend } = services.member;
-  const damage = new CorruptError({ path: 'log', offset: 7, what: 'a row with a wrong checksum' });
+  const damage = new StoreCorruptError({ path: 'log', offset: 7, what: 'a row with a wrong checksum' });
   const read0 = backend.read.bind(backend);
   backend.read = (version) => {
     if (version.sub === 3) throw damage;

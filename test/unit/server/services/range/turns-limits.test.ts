@@ -1,22 +1,22 @@
 // When reads begin: how many at a time, for how long in one turn, and what becomes of those that wait.
 import { beforeEach, expect, it } from 'vitest';
-import { ReadTurns, type Read } from '../../../../../src/server/services/range/turns.ts';
+import { ReadScheduler, type ScheduledRead } from '../../../../../src/server/services/range/turns.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;
-let turns: ReadTurns;
+let turns: ReadScheduler;
 let begun: string[];
 let ended: string[];
 beforeEach(() => {
   clock = new FakeClock({ startMs: 1000 });
-  turns = new ReadTurns(clock);
+  turns = new ReadScheduler(clock);
   [begun, ended] = [[], []];
 });
 
-class Reading implements Read {
+class Reading implements ScheduledRead {
   readonly name: string;
   readonly boundless: boolean;
-  call: Read['call'];
+  call: ScheduledRead['call'];
   counted = false;
   fails = false;
   constructor(name: string, connection: object = {}, boundless = true) {

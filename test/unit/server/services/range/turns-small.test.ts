@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { RangeRequest, TxnRequest } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';
-import { utf8 } from '../../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../../src/base/bytes.ts';
 import type { UnaryCall } from '../../../../../src/wire/call.ts';
 import { Services } from '../lone-member.ts';
 import { until } from '../../../../support/wait.mjs';
@@ -35,7 +35,7 @@ it('a range of up to five hundred keys passes larger ones', async () => {
   const services = new Services();
   const busy = { largeReads: 2, congested: false };
   const range = (limit: number): { answered: boolean } =>
-    ask(services, KV.range.path, { ...RangeRequest.create(), key: utf8('a'), rangeEnd: utf8('b'), serializable: true, limit }, busy);
+    ask(services, KV.range.path, { ...RangeRequest.create(), key: utf8Bytes('a'), rangeEnd: utf8Bytes('b'), serializable: true, limit }, busy);
   const [large, small] = [range(501), range(500)];
   await until(() => small.answered);
   await new Promise((resolve) => setImmediate(resolve));
@@ -48,7 +48,7 @@ it('a transaction waits for its ranges, in whichever branch, and not for single 
   const services = new Services();
   const slow = { largeReads: 0, congested: true };
   const txn = (rangeEnd: string, branch: 'success' | 'failure'): { answered: boolean } => {
-    const ops = [{ requestRange: { key: utf8('a'), rangeEnd: utf8(rangeEnd), serializable: true } }];
+    const ops = [{ requestRange: { key: utf8Bytes('a'), rangeEnd: utf8Bytes(rangeEnd), serializable: true } }];
     return ask(services, KV.txn.path, TxnRequest.decode(TxnRequest.encode({ [branch]: ops })), slow);
   };
   const ranges = [txn('b', 'success'), txn('b', 'failure')];

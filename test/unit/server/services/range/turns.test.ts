@@ -3,7 +3,7 @@ import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import type { Status } from '../../../../../src/api/status.ts';
-import { utf8 } from '../../../../../src/base/bytes.ts';
+import { utf8Bytes } from '../../../../../src/base/bytes.ts';
 import type { ConnectionLoad, UnaryCall } from '../../../../../src/wire/call.ts';
 import { Services } from '../lone-member.ts';
 import { until } from '../../../../support/wait.mjs';
@@ -79,7 +79,7 @@ class Call {
   }
 }
 
-const everything = { key: utf8('k'), rangeEnd: utf8('l') };
+const everything = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') };
 
 describe('ranges of unknown size', { timeout: 60_000 }, () => {
   const services = new Services();
@@ -114,7 +114,7 @@ describe('ranges of unknown size', { timeout: 60_000 }, () => {
     lane.congested = true;
     const waiting = [ask(lane, everything), ask(lane, everything)];
     const others = ask(new Connection(), everything);
-    const single = ask(lane, { key: utf8('k7') });
+    const single = ask(lane, { key: utf8Bytes('k7') });
     await until(() => others.over && single.over);
     expect(waiting.map((c) => c.over)).toEqual([false, false]);
     lane.congested = false;
