@@ -16,12 +16,12 @@ const stamp = '.built';
 /** A build writes here and then replaces the files of `dist/` one by one: a running member or command always finds all of them. */
 const next = join(dist, `.next-${process.pid}`);
 
-/** Texts of the workers by name, which the bundles carry in place of `src/host/worker-texts.ts`. */
+/** Texts of the workers by name, which the bundles carry in place of `src/host/worker-sources.ts`. */
 const embeddedWorkerSources = {};
 const workersPlugin = {
-  name: 'worker-texts',
+  name: 'worker-sources',
   setup(b) {
-    b.onLoad({ filter: /[/\\]host[/\\]worker-texts\.ts$/ }, () => ({
+    b.onLoad({ filter: /[/\\]host[/\\]worker-sources\.ts$/ }, () => ({
       contents: `export const embeddedWorkerSources=${JSON.stringify(embeddedWorkerSources)};export const workerFileUrl=(name)=>{throw new Error('no worker '+name)}`,
       loader: 'js',
     }));
@@ -176,16 +176,16 @@ async function write(types) {
   /** Parts of `src` that few commands want, by the name of their bundle in dist/lib. */
   const parts = {
     offline: 'commands/util/offline.ts',
-    backups: 'commands/backup/backups.ts',
+    backups: 'backup/backups.ts',
     decode: 'decode/values.ts',
-    certificates: 'commands/cert/certificates.ts',
+    certificates: 'ops/certificates.ts',
     proxy: 'commands/proxy/run.ts',
     serve: 'commands/ui/serve.ts',
   };
   const manual = 'commands/man.ts';
   const partOf = new Map(Object.entries({ ...parts, man: manual }).map(([name, file]) => [join(src, file), name]));
   // Its errors are told apart by their class, which must not exist twice.
-  partOf.set(join(src, 'commands/backup/backup-error.ts'), 'backups');
+  partOf.set(join(src, 'backup/backup-error.ts'), 'backups');
   const apart = {
     name: 'apart',
     setup(b) {

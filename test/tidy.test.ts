@@ -19,6 +19,9 @@ const rooms = [
   'wire',
   'client',
   'decode',
+  'bulk',
+  'backup',
+  'ops',
   'console',
   'console/page',
   'host',
@@ -42,6 +45,7 @@ const rooms = [
   'server/offline',
   'server/proxy',
   'server/observe',
+  'server/times',
   'server/start',
 ] as const;
 type Room = (typeof rooms)[number] | 'entry' | 'server';
@@ -80,7 +84,7 @@ const allowed: Partial<Record<Room, readonly Room[]>> = {
   wire: ['base', 'api'],
   client: ['base', 'api', 'wire'],
   decode: ['base', 'api'],
-  console: ['base', 'api', 'wire', 'client', 'decode'],
+  console: ['base', 'api', 'wire', 'client', 'decode', 'bulk'],
   // What runs in the browser knows of the rest only how its server speaks, and how texts are laid out.
   'console/page': ['console', 'decode'],
   host: ['base'],
@@ -97,8 +101,9 @@ const allowed: Partial<Record<Room, readonly Room[]>> = {
   'server/apply': ['base', 'raft', 'api', 'store', 'server/mvcc', ...state, 'server/txn'],
   'server/consensus': [...belowConsensus],
   'server/peer': ['server/consensus', 'wire', 'api', 'base', 'raft', ...belowConsensus],
-  'server/observe': ['server/consensus', 'wire', ...belowConsensus],
-  'server/services': ['server/consensus', 'server/observe', 'wire', 'client', ...belowConsensus],
+  'server/observe': ['server/consensus', 'server/times', 'wire', ...belowConsensus],
+  'server/times': ['server/consensus', 'server/observe', 'wire', ...belowConsensus],
+  'server/services': ['server/consensus', 'server/observe', 'server/times', 'wire', 'client', ...belowConsensus],
   'server/http': ['server/consensus', 'wire', ...belowConsensus],
   'server/bootstrap': ['server/consensus', ...belowConsensus],
   'server/maintenance': ['server/consensus', ...belowConsensus],

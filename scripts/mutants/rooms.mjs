@@ -25,6 +25,9 @@ export const rooms = {
     built: ['system/processes/log-lines', 'smoke/server'],
   },
   commands: { near: ['commands/FOLDER'], wide: ['commands', 'conformance/cli'], built: ['system/cli/own', 'system/cli/terminal'] },
+  backup: { near: ['backup'], wide: ['commands/backup'], built: ['system/cli/backup'] },
+  ops: { near: ['ops'], wide: ['commands/cluster', 'commands/server', 'commands/cert'], built: ['system/cli/own'] },
+  bulk: { near: ['bulk'], wide: ['commands/data', 'console'], built: ['system/cli/own'] },
   'server/config': {
     near: ['server/config'],
     wide: ['server/server', 'server/embed', 'server/listening'],
@@ -77,6 +80,7 @@ export const rooms = {
   'server/offline': { near: ['server/offline'], wide: ['server/bootstrap'], built: ['system/cli/own', 'system/cli/terminal'] },
   'server/proxy': { near: ['server/proxy'], wide: [], built: ['system/processes/proxy-flags'] },
   'server/observe': { near: ['server/observe'], wide: ['server/services'], built: ['system/processes/tracing'] },
+  'server/times': { near: ['server/times'], wide: ['server/services'], built: ['system/processes/times-in-accidents'] },
   server: {
     near: ['server/server', 'server/embed', 'server/listening', 'server/start'],
     wide: ['server/consensus', 'security/rules'],

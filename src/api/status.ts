@@ -2,7 +2,7 @@
  * gRPC status codes, and the table of all etcd errors. Source: etcd 3.7.1 `api/v3rpc/rpctypes`,
  * with name, code and text.
  */
-import { enableCrossCopyInstanceof } from '../base/copies.ts';
+import { enableCrossCopyInstanceof } from '../base/cross-copy-instanceof.ts';
 
 /** gRPC's status codes. */
 export const Code = {

@@ -1,6 +1,6 @@
 /** Typed errors of the client library. */
 import { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
-import { enableCrossCopyInstanceof } from '../base/copies.ts';
+import { enableCrossCopyInstanceof } from '../base/cross-copy-instanceof.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 
 /** Why a call failed, where etcd has no name for the reason. */

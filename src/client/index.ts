@@ -10,7 +10,7 @@ import { connectGrpcJs } from '../wire/grpc-js-channel.ts';
 import { Client } from './client.ts';
 import { validateOptions } from './known-options.ts';
 import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
-import { type ClusterHealth, type HealthOptions, checkCluster } from './who-is-there.ts';
+import { type ClusterHealth, type HealthOptions, checkCluster } from './health/cluster-check.ts';
 
 /** The default client port. */
 const defaultPort = 2379;
@@ -88,22 +88,22 @@ export {
   type Span,
   type WatchClientOptions,
 } from './client.ts';
-export { Election, observe } from './election.ts';
-export { Mutex } from './mutex.ts';
-export { withLock, type LockOptions } from './with-lock.ts';
-export { Session, type SessionOptions, type WaitOptions } from './session.ts';
-export { stm, type StmView } from './stm.ts';
+export { Election, observe } from './concurrency/election.ts';
+export { Mutex } from './concurrency/mutex.ts';
+export { withLock, type LockOptions } from './concurrency/with-lock.ts';
+export { Session, type SessionOptions, type WaitOptions } from './concurrency/session.ts';
+export { stm, type StmView } from './concurrency/stm.ts';
 export { EtcdError, LeaseExpiredError, WatchCanceledError } from './errors.ts';
-export type { CallLayer } from './layer.ts';
-export { withLeasing } from './leasing.ts';
+export type { CallLayer } from './layers/layer.ts';
+export { withLeasing } from './layers/leasing.ts';
 export { Syncer, type SyncerOptions } from './mirror.ts';
-export { withNamespace } from './namespace.ts';
-export { OrderViolationError, withOrdering } from './ordering.ts';
+export { withNamespace } from './layers/namespace.ts';
+export { OrderViolationError, withOrdering } from './layers/ordering.ts';
 export type { KeptLease } from './lease.ts';
 export type { ClientOptions, ConnectOptions, Policy, TlsOptions } from './options.ts';
-export type { Presence } from './cluster-health.ts';
-export type { MemberPresence } from './presence.ts';
-export type { ClusterHealth, HealthOptions } from './who-is-there.ts';
+export type { Presence } from './health/cluster-health.ts';
+export type { MemberPresence } from './health/presence.ts';
+export type { ClusterHealth, HealthOptions } from './health/cluster-check.ts';
 export { Barrier } from './recipes/barrier.ts';
 export { BarrierFullError, DoubleBarrier } from './recipes/double-barrier.ts';
 export { registerGrpcResolver, type GrpcModule } from './recipes/grpc-resolver.ts';
@@ -112,7 +112,7 @@ export { Message } from './recipes/message.ts';
 export { runPeriodically, type PeriodicOptions, type PeriodicRun } from './recipes/periodic.ts';
 export { PriorityQueue } from './recipes/priority-queue.ts';
 export { Queue } from './recipes/queue.ts';
-export { TakenItem } from './recipes/queue-items.ts';
+export { TakenItem } from './recipes/queue-consumer.ts';
 export { RWMutex } from './recipes/rw-mutex.ts';
 export {
   discoverService,
@@ -139,5 +139,5 @@ export { Code, errors, RpcError, type ErrorName, type Status } from '../api/stat
 export * as rpc from '../api/gen/methods.ts';
 /** The kinds of events: `PUT` for a write, `DELETE` for a deletion. */
 export { Event_EventType as EventType } from '../api/gen/mvccpb.ts';
-export type { Event, KeyValue } from './answers.ts';
+export type { Event, KeyValue } from './responses.ts';
 export { prefixEnd, utf8Text } from '../base/bytes.ts';

@@ -2,7 +2,7 @@
  * Rejects unknown options. Without this check, plain JavaScript would silently ignore a misspelt
  * one.
  */
-import { editDistance } from '../base/edit-distance.ts';
+import { editDistance } from '../base/text/edit-distance.ts';
 import type { CallOptions } from '../wire/channel.ts';
 
 /** The type that an option must have. `true`: not checked here. */

@@ -8,7 +8,7 @@ import { timerMsMax } from '../wire/channel-options.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import { sleep } from './connection.ts';
 import { EtcdError, isStaleToken, LeaseExpiredError, etcdErrorName, unreachableError } from './errors.ts';
-import type { CallLayer } from './layer.ts';
+import type { CallLayer } from './layers/layer.ts';
 import type { LeaseClock } from './options.ts';
 import { retryRoundsMax, isCallRetryable } from './retry.ts';
 

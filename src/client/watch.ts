@@ -10,16 +10,16 @@ import { Queue } from '../base/queue.ts';
 import { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
-import type { Event, ClientWatchResponse } from './answers.ts';
+import type { Event, ClientWatchResponse } from './responses.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import { sleep } from './connection.ts';
 import { EtcdError, isStaleToken, etcdErrorName, unreachableError, WatchCanceledError } from './errors.ts';
-import type { CallLayer } from './layer.ts';
+import type { CallLayer } from './layers/layer.ts';
 import { sendsProgressAfterEvents, WatchProgressTracker, type WatchProgressPosition } from './progress-requests.ts';
 import { isCallRetryable } from './retry.ts';
 import { allowManyAbortListeners } from './signals.ts';
 import { responseRevision } from './revision.ts';
-import { WatchFragmentAssembler } from './whole-revisions.ts';
+import { WatchFragmentAssembler } from './revision-assembler.ts';
 
 const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 

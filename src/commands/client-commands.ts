@@ -28,7 +28,7 @@ import { historyCommand } from './data/history.ts';
 import { importCommand } from './data/import.ts';
 import { rollbackCommand, undeleteCommand } from './data/rollback.ts';
 import { devCommand } from './dev/dev.ts';
-import { serverCommand, utilCommand } from './faces.ts';
+import { serverCommand, utilCommand } from './program-commands.ts';
 import { createRootCommand } from './frequent-commands.ts';
 import { compactionCommand } from './kv/compaction.ts';
 import { delCommand } from './kv/del.ts';
@@ -48,7 +48,7 @@ import { treeCommand } from './tools/tree-view.ts';
 import { versionCommand } from './tools/version.ts';
 import { gatewayCommand, grpcProxyCommand } from './proxy/commands.ts';
 import { uiCommand } from './ui/ui.ts';
-import { rescueCommand } from './util/rescue.ts';
+import { rescueCommand } from './cluster/rescue.ts';
 
 export const clientRootCommand = createRootCommand([
   applyCommand,

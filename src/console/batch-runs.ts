@@ -9,7 +9,7 @@
 import { compareBytes, isUnboundedRangeEnd, keyAfter } from '../base/bytes.ts';
 import type { Clock } from '../base/clock.ts';
 import { BadRequest, toAccessRange, type WireRange } from './bytes.ts';
-import { InterruptedBatchStore } from './interrupted.ts';
+import { InterruptedBatchStore } from './interrupted-batches.ts';
 import type { BatchProgressMessage, JsonBytes, RunningBatch } from './protocol.ts';
 
 /** A page that has taken no line for this long, ms, is gone. */

@@ -21,19 +21,19 @@ import type { ClusterAccess, LoginCredentials } from './access.ts';
 import { BadRequest } from './bytes.ts';
 import { DownloadTickets } from './downloads.ts';
 import { parseHostHeader, isForwardedByProxy, waitForResponseDrain } from './http.ts';
-import { LoginVerifier } from './logins.ts';
+import { LoginVerifier } from './login-verifier.ts';
 import { BatchRunScheduler } from './batch-runs.ts';
 import { handleApplyBatch, handleForgetBatch, handleListInterrupted, handlePlanBatch, handleStopBatch } from './methods/batch.ts';
 import { handleAuthChange } from './methods/administer.ts';
 import { handleClusterState } from './methods/cluster.ts';
 import { handleChangeFeed } from './methods/feed.ts';
-import { handleMetrics } from './methods/figures.ts';
-import { handleCountKeys, handleListPrefix } from './methods/folders.ts';
+import { handleMetrics } from './methods/metrics.ts';
+import { handleCountKeys, handleListPrefix } from './methods/prefixes.ts';
 import { handleKeyHistory } from './methods/history.ts';
 import { handleGetKey, handleLeaseTtl, handleSaveKey } from './methods/keys.ts';
 import { handleListLeases, handleListLocks } from './methods/leases.ts';
 import { handleAdminOperation } from './methods/operations.ts';
-import type { ConsoleRequest } from './methods/question.ts';
+import type { ConsoleRequest } from './methods/request.ts';
 import { handleSearch } from './methods/search.ts';
 import { handleCheckPermission, handleListUsers, resolveUserPermissions } from './methods/users.ts';
 import { handleDecodeValue, handleListProtoTypes } from './methods/values.ts';
@@ -48,7 +48,7 @@ import {
   sessionTokenHeader,
   mutatingMethods,
 } from './protocol.ts';
-import { isConnectedToOtherCluster, ClusterMismatchError, fetchConnectedClusterId } from './reached-cluster.ts';
+import { isConnectedToOtherCluster, ClusterMismatchError, fetchConnectedClusterId } from './cluster-identity.ts';
 import { ConsoleSessionStore } from './sessions.ts';
 
 /** Concurrent logins. Each costs the cluster a slow hash. */

@@ -2,9 +2,9 @@
  * The questions of the page and the answers of the server: JSON by POST, with one type for each
  * method's question and answer.
  */
-import type { HealthFinding, MemberOverview } from '../client/cluster-health.ts';
+import type { HealthFinding, MemberOverview } from '../client/health/cluster-health.ts';
 
-export type { HealthFinding, MemberOverview, MemberStatus, Presence } from '../client/cluster-health.ts';
+export type { HealthFinding, MemberOverview, MemberStatus, Presence } from '../client/health/cluster-health.ts';
 
 /** Methods that change something. A read-only console refuses them. */
 export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'carryOut', 'operate', 'administer']);

@@ -8,7 +8,7 @@ import { Code, errors, RpcError } from '../api/status.ts';
 import { etcdErrorName } from '../client/errors.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { type WireRange } from './bytes.ts';
-import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/trouble.ts';
+import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/cluster-health.ts';
 
 /** After a read found no quorum, the visitor's reads do not wait for one for this long, ms. */
 const leaderlessMs = 5_000;

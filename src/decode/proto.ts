@@ -5,7 +5,7 @@
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
-import { wellKnownTypeToJson, wellKnownTypesSchema } from './proto-known.ts';
+import { wellKnownTypeToJson, wellKnownTypesSchema } from './proto-well-known.ts';
 
 /** Longest schema, in characters. */
 const schemaMax = 1024 * 1024;

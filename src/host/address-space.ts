@@ -3,7 +3,7 @@
  * far more addresses than it uses, and aborts the process when it then lacks some for a heap or a thread.
  */
 import { disableWebAssembly } from '../base/web-assembly.ts';
-import { processMetricReaders } from './process-figures.ts';
+import { processMetricReaders } from './process-metrics.ts';
 
 /** Enough for all that a member reserves. Each `WasmRowCopier` takes 10 GiB, and there can be about seven. */
 const sufficientAddressBytes = 128 * 1024 ** 3;

@@ -3,7 +3,7 @@
  * for later. The single executable can change this itself, since it has Node's foreign function
  * interface. For other installations, the service unit sets it in the environment.
  */
-import { readEmbeddedAsset } from './single-file.ts';
+import { readEmbeddedAsset } from './single-executable.ts';
 
 /** Parameters for glibc's `mallopt`. */
 const malloptParameter = { trimThreshold: -1, mmapThreshold: -3 } as const;

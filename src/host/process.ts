@@ -2,7 +2,7 @@
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { formatDuration } from '../base/duration.ts';
-import type { HostLog } from './log.ts';
+import type { HostLog } from './log/log.ts';
 
 /** Exit codes, on which operators and supervisors can act. */
 export const ExitCode = {

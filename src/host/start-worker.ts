@@ -4,7 +4,7 @@
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { isAddressSpaceLimited } from './address-space.ts';
-import { workerFileUrl, embeddedWorkerSources } from './worker-texts.ts';
+import { workerFileUrl, embeddedWorkerSources } from './worker-sources.ts';
 
 /** Addresses for a worker's machine code, MiB, under a low limit. V8 would reserve up to 512. */
 const codeRangeSizeMb = 32;

@@ -14,13 +14,13 @@ import {
   reservePorts,
   startupPeerHandler,
 } from './start/listeners.ts';
-import { LoneMemberGuard } from './start/lone-member.ts';
-import { ForcedSingleMember } from './start/sole-by-choice.ts';
-import { type AssembledMember, assembleMember, type MemberAssemblyOptions } from './start/make-member.ts';
-import { StartupRepairError, repairStartupRowsFromPeers } from './start/needed-rows.ts';
+import { LoneMemberGuard } from './start/lone-member-guard.ts';
+import { ForcedSingleMember } from './start/forced-single-member.ts';
+import { type AssembledMember, assembleMember, type MemberAssemblyOptions } from './start/assemble-member.ts';
+import { StartupRepairError, repairStartupRowsFromPeers } from './start/startup-repair.ts';
 import type { DataDirPaths } from './bootstrap/data-dir.ts';
-import type { CleanupStack } from './start/undo.ts';
-import { prepareDataDir } from './start/open-data.ts';
+import type { CleanupStack } from './start/cleanup-stack.ts';
+import { prepareDataDir } from './start/open-data-dir.ts';
 import { CurrentStore } from './start/current-store.ts';
 import { buildMissingIndex } from './start/missing-index.ts';
 import type { RemoteClusterSource } from './membership/remote-cluster.ts';
@@ -34,11 +34,11 @@ import { type MemberId, noMemberId } from '../raft/types.ts';
 import { GrpcHandlerTable } from '../wire/call.ts';
 import type { HttpHandler } from '../wire/http.ts';
 import { InProcessChannel } from '../wire/in-process.ts';
-import type { JsRuntimeMetrics } from '../base/runtime-figures.ts';
+import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
 import type { PasswordHasher } from './auth/password-hasher.ts';
-import type { TokenProvider } from './auth/tokens.ts';
+import type { TokenProvider } from './auth/token-provider.ts';
 import { bootstrap, type BootstrapResult } from './bootstrap/bootstrap.ts';
-import { type HostResolver, PeerUrlComparer } from './bootstrap/same-urls.ts';
+import { type HostResolver, PeerUrlComparer } from './bootstrap/url-comparer.ts';
 import type { ServerConfig } from './config/config.ts';
 import { etcdServerVersion } from '../base/version.ts';
 import type { Member } from './consensus/member.ts';
@@ -48,13 +48,13 @@ import { createHandlerErrorCallback } from './start/handler-errors.ts';
 import { type ProcessMetricsSource, ServerMetrics } from './observe/server-metrics.ts';
 import { startAutoCompaction } from './maintenance/auto-compaction.ts';
 import { CorruptionMonitor } from './maintenance/corruption.ts';
-import { AutoSpaceReclaimer } from './maintenance/free-space.ts';
+import { AutoSpaceReclaimer } from './maintenance/space-reclaimer.ts';
 import { startWalAndSnapshotPurge } from './maintenance/purge.ts';
 import { registerServices } from './services/services.ts';
 import { logRecoveredBackend, logMemberServing } from './start/start-log.ts';
 import { AuditLog } from './observe/audit-log.ts';
-import { RevisionTimes } from './observe/revision-times.ts';
-import { RevisionTimesSync } from './observe/times-upkeep.ts';
+import { RevisionTimes } from './times/revision-times.ts';
+import { RevisionTimesSync } from './times/revision-times-sync.ts';
 import type { GrpcCallObserver } from '../wire/observer.ts';
 import type { Tracing } from './observe/tracing.ts';
 import type { DbSnapshotSource } from './services/snapshot-source.ts';
@@ -236,7 +236,7 @@ async function startComponents(options: ServerOptions, undo: CleanupStack, stopA
 
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
-  const peers = listen && options.transport === undefined ? await import('./peer/peer-side.ts') : undefined;
+  const peers = listen && options.transport === undefined ? await import('./peer/peer-network.ts') : undefined;
   // Other starting members ask this one for its cluster. Answer at once that there is none yet, so
   // that they need not wait.
   const starting = startupPeerHandler(store.backend);
@@ -403,7 +403,7 @@ async function recoverRaftState(options: ServerOptions, parts: RecoveryDependenc
       return store.backend;
     },
     copyInUse: async (own) => {
-      const { findRescueCopyInUse } = await import('./offline/kept-copy.ts');
+      const { findRescueCopyInUse } = await import('./offline/rescue-copy.ts');
       return findRescueCopyInUse({ disk, storageLog: log }, paths, config.walDir !== '', own);
     },
   });
@@ -539,7 +539,7 @@ async function servePeers(
 async function serveConsole(options: ServerOptions, front: ClientServer, ports: MemberPorts, running: RunningServer, undo: CleanupStack): Promise<void> {
   if (ports.console.length === 0) return;
   const { config, clock, log } = options;
-  const { openMemberConsole } = await import('./start/console-door.ts');
+  const { openMemberConsole } = await import('./start/console-server.ts');
   const served = openMemberConsole({ config, clock, log, channel: (from) => running.channel(from), metrics: () => running.metrics.text() });
   undo.push(() => served.close());
   for (const port of ports.console) {

@@ -7,7 +7,7 @@
  * outside the event loop) makes everything up to the end of an entry durable in one record (rule
  * D-4). Reads see uncommitted changes at once.
  */
-import type { RangeRowCollector } from './row-gather.ts';
+import type { RangeRowCollector } from './range-row-collector.ts';
 import type { VersionList } from './version-list.ts';
 import type { DiskFile } from '../base/disk.ts';
 import type { ConfState } from '../raft/types.ts';

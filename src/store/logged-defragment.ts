@@ -1,7 +1,7 @@
 /** Defragments the store, and logs it like etcd: at a start, or for a request. */
 import type { Clock } from '../base/clock.ts';
 import { formatDuration } from '../base/duration.ts';
-import { humanBytes } from '../base/human-bytes.ts';
+import { humanBytes } from '../base/text/human-bytes.ts';
 import type { Log, LogFields } from '../base/log.ts';
 import type { Backend } from './backend.ts';
 

@@ -9,7 +9,7 @@ import { createSecureContext, type PeerCertificate, type SecureContext, type Sec
 import { asBuffer } from '../base/bytes.ts';
 import { opensslErrorToGoText, shouldReverifyByGoRules, hostnameMismatchText, peerCertificateChain, isCertValidForHost, TrustedCertificates } from '../base/certificate-chain.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
-import { loadSystemCAs } from './system-authorities.ts';
+import { loadSystemCAs } from './system-cas.ts';
 
 /** A channel's certificates, read again for each new connection. */
 export class ReloadingClientTls {

@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { CallPeerInfo } from './call.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse, UpgradeHandler } from './http.ts';
-import { plainTextContentType, sendHttpResponse } from './http-answers.ts';
+import { plainTextContentType, sendHttpResponse } from './http-responses.ts';
 import type { WireLimits } from './limits.ts';
 
 export interface Http1Options {

@@ -29,8 +29,8 @@ import {
   type ChannelOptions,
   type ChannelTarget,
 } from './channel-options.ts';
-import { SocketReadBatcher } from './gathered-reads.ts';
-import { httpStatusToGrpcCode, formatGrpcTimeout, parseGrpcStatus } from './grpc-text.ts';
+import { SocketReadBatcher } from './socket-read-batcher.ts';
+import { httpStatusToGrpcCode, formatGrpcTimeout, parseGrpcStatus } from './grpc-headers.ts';
 import { Http2ClientConnection, type Http2ClientStream as H2Stream, type Http2HeaderFields } from './h2/client-connection.ts';
 import { Http2ErrorCode } from './h2/frames.ts';
 import { GrpcMessageReader } from './message-reader.ts';

@@ -5,7 +5,7 @@
  */
 import type { Timer } from '../base/clock.ts';
 import { Queue } from '../base/queue.ts';
-import { HandleList } from '../base/roster.ts';
+import { HandleList } from '../base/handle-list.ts';
 import type { MethodDef } from '../api/gen/methods.ts';
 import type { ProtoCodec, MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';

@@ -18,12 +18,12 @@ import { type Log, silentLog } from '../base/log.ts';
 import type { CallPeerInfo } from './call.ts';
 import { Http1Binding } from './http1.ts';
 import type { HttpHandler, UpgradeHandler } from './http.ts';
-import { plainTextContentType, sendHttpResponse } from './http-answers.ts';
+import { plainTextContentType, sendHttpResponse } from './http-responses.ts';
 import { Http2Binding } from './http2.ts';
 import { BoundPort, type ListenAddress, type SharedConnectionCount } from './port.ts';
 import type { GrpcServer } from './server-call.ts';
 import { parseKeyLogSecret, buildServerTlsAlert } from './tls-alert.ts';
-import { formatTlsHandshakeError } from './tls-words.ts';
+import { formatTlsHandshakeError } from './tls-error-messages.ts';
 
 /** TLS settings of a listener. */
 export interface ListenerTls {

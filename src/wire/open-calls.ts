@@ -2,7 +2,7 @@
  * The open calls of a client channel. While it drains, refuses new ones, and reports the end of the
  * last.
  */
-import { HandleList } from '../base/roster.ts';
+import { HandleList } from '../base/handle-list.ts';
 import type { Status } from '../api/status.ts';
 import { channelClosedStatus, channelDrainingStatus } from './channel-options.ts';
 

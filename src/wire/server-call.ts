@@ -24,7 +24,7 @@ import {
   type UnaryHandler,
 } from './call.ts';
 import { DeadlineWheel, type DeadlineEntry } from './deadline-wheel.ts';
-import { parseGrpcTimeout } from './grpc-text.ts';
+import { parseGrpcTimeout } from './grpc-headers.ts';
 import type { WireLimits } from './limits.ts';
 import { GrpcMessageReader } from './message-reader.ts';
 import { BinaryMetadataError, parseRequestMetadata } from './metadata.ts';

@@ -7,15 +7,15 @@
  */
 import { buildStoreFromBolt } from '../store/bbolt/build-store.ts';
 import { tryUnlink } from '../store/files.ts';
-import { checkpointFileName } from '../store/revlog/checkpoint.ts';
-import { removeCorruptIndex } from '../store/revlog/index-copy.ts';
+import { checkpointFileName } from '../store/revlog/checkpoint/checkpoint.ts';
+import { removeCorruptIndex } from '../store/revlog/checkpoint/index-copy.ts';
 import { defaultBackendOptions, openBackend } from '../store/revlog/log-backend.ts';
 import { parentPort, workerData } from 'node:worker_threads';
 import { type Log, silentLog } from '../base/log.ts';
 import { conserveAddressSpace } from '../host/address-space.ts';
 import { lowerThreadPriority } from '../host/low-priority.ts';
 import { RealClock } from '../host/real-clock.ts';
-import { RealDisk } from '../host/real-disk.ts';
+import { RealDisk } from '../host/disk/real-disk.ts';
 import { HelperThread, type HelperThreadChannel, serveHelperJobs } from '../host/helper-thread.ts';
 import type { StoreBuildMessage, StoreBuildJob } from '../host/store-builder.ts';
 import { type SegmentScanWorker, SegmentScanner } from '../store/revlog/segment-rows.ts';

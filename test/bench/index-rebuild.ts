@@ -9,7 +9,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { RealClock } from '../../src/host/real-clock.ts';
-import { RealDisk } from '../../src/host/real-disk.ts';
+import { RealDisk } from '../../src/host/disk/real-disk.ts';
 import { silentLog } from '../../src/base/log.ts';
 import { buildBackend } from '../../src/store/revlog/build-backend.ts';
 import { defaultBackendOptions, openBackend } from '../../src/store/revlog/log-backend.ts';

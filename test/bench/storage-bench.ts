@@ -11,7 +11,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RealClock } from '../../src/host/real-clock.ts';
-import { RealDisk } from '../../src/host/real-disk.ts';
+import { RealDisk } from '../../src/host/disk/real-disk.ts';
 import { silentLog } from '../../src/base/log.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { defaultBackendOptions, openBackend } from '../../src/store/revlog/log-backend.ts';

@@ -14,13 +14,13 @@ import {
   type SnapshotTransferSource,
 } from '../../src/server/consensus/peer-transport.ts';
 import type { ClusterMember } from '../../src/server/membership/cluster.ts';
-import { receiveSnapshot } from '../../src/server/peer/snapshot-receiver.ts';
-import { lengthPrefixedRaftMessage } from '../../src/server/peer/snapshot-sender.ts';
-import type { PeerStoreInventory } from '../../src/server/peer/store-format.ts';
-import { StoreTransferInbox } from '../../src/server/peer/store-inbox.ts';
-import { receiveStoreFiles } from '../../src/server/peer/store-receiver.ts';
-import { writeStoreTransferBody } from '../../src/server/peer/store-sender.ts';
-import type { UploadBodyWriter } from '../../src/server/peer/upload.ts';
+import { receiveSnapshot } from '../../src/server/peer/snapshot/snapshot-receiver.ts';
+import { lengthPrefixedRaftMessage } from '../../src/server/peer/snapshot/snapshot-sender.ts';
+import type { PeerStoreInventory } from '../../src/server/peer/snapshot/store-transfer-format.ts';
+import { StoreTransferInbox } from '../../src/server/peer/snapshot/store-inbox.ts';
+import { receiveStoreFiles } from '../../src/server/peer/snapshot/store-receiver.ts';
+import { writeStoreTransferBody } from '../../src/server/peer/snapshot/store-sender.ts';
+import type { UploadBodyWriter } from '../../src/server/peer/snapshot/upload.ts';
 import { ensureReceivedStoreIndex } from '../../src/server/start/complete-index.ts';
 import { etcdServerVersion } from '../../src/base/version.ts';
 import { MemberRemovedError, type RunningServer } from '../../src/server/server.ts';
@@ -28,7 +28,7 @@ import { type BackendView, StoreCorruptError, type Revision } from '../../src/st
 import { BoltSnapshot } from '../../src/store/bbolt/bolt-snapshot.ts';
 import { StoreClosedError } from '../../src/store/backend.ts';
 import type { LogBackend } from '../../src/store/revlog/log-backend.ts';
-import { SnapshotExpiredError } from '../../src/store/revlog/log-scan.ts';
+import { SnapshotExpiredError } from '../../src/store/revlog/recovery/log-scan.ts';
 import { hex16 } from '../../src/server/wal/format.ts';
 import type { Timer } from '../../src/base/clock.ts';
 import { DiskError, type DiskThread } from '../../src/base/disk.ts';

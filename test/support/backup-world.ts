@@ -4,22 +4,22 @@
  * place, the place keeps that backup, or one of a later state of the same history, forever. The real
  * recorder writes the changes, and each restore is started as a real member and written to.
  */
-import { manifestFileName, parseBackupFileName, type Manifest } from '../../src/commands/backup/catalogue.ts';
-import * as backups from '../../src/commands/backup/backups.ts';
-import type { DecryptedBackup } from '../../src/commands/backup/difference/backup-file.ts';
-import { DifferentialBackup, encodeDifferentialHeader } from '../../src/commands/backup/difference/difference.ts';
-import { RetainedRowSet } from '../../src/commands/backup/difference/kept-rows.ts';
-import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../src/commands/backup/continuous/line.ts';
-import { compactStoreContent } from '../../src/commands/backup/compacted-store.ts';
-import { BrokenChainError, readChangesToTarget } from '../../src/commands/backup/continuous/moment.ts';
-import { ReplayedStore } from '../../src/commands/backup/continuous/past.ts';
-import { parseSegmentName } from '../../src/commands/backup/continuous/piece.ts';
-import { SegmentScratchFile } from '../../src/commands/backup/continuous/scratch.ts';
-import type { ChainBaseOptions } from '../../src/commands/backup/make.ts';
-import { planRestore, RestoreGraph, type RestorePlan } from '../../src/commands/backup/restore-planner.ts';
-import { RealDisk } from '../../src/host/real-disk.ts';
+import { manifestFileName, parseBackupFileName, type Manifest } from '../../src/backup/catalog.ts';
+import * as backups from '../../src/backup/backups.ts';
+import type { DecryptedBackup } from '../../src/backup/differential/backup-file.ts';
+import { DifferentialBackup, encodeDifferentialHeader } from '../../src/backup/differential/differential-backup.ts';
+import { RetainedRowSet } from '../../src/backup/differential/retained-rows.ts';
+import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../src/backup/continuous/chain.ts';
+import { compactStoreContent } from '../../src/backup/restore/compacted-store.ts';
+import { BrokenChainError, readChangesToTarget } from '../../src/backup/restore/read-changes.ts';
+import { ReplayedStore } from '../../src/backup/restore/replayed-store.ts';
+import { parseSegmentName } from '../../src/backup/continuous/segment.ts';
+import { SegmentScratchFile } from '../../src/backup/restore/scratch-file.ts';
+import type { ChainBaseOptions } from '../../src/backup/take-backup.ts';
+import { planRestore, RestoreGraph, type RestorePlan } from '../../src/backup/restore/restore-planner.ts';
+import { RealDisk } from '../../src/host/disk/real-disk.ts';
 import { pruneBackups } from '../../src/commands/backup/prune.ts';
-import type { Fingerprinter } from '../../src/commands/backup/trace.ts';
+import type { Fingerprinter } from '../../src/backup/lineage/fingerprint.ts';
 import { CommandError } from '../../src/commands/process/exit.ts';
 import type { DiskFile } from '../../src/base/disk.ts';
 import { Killed, MemoryPlace } from './backup-place.ts';

@@ -8,8 +8,8 @@ import { Lease } from '../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../src/api/gen/mvccpb.ts';
 import type { BucketName, RevisionRow } from '../../src/store/backend.ts';
 import type { StoreContent } from '../../src/store/bbolt/bolt-store.ts';
-import { markerLeaseTtlSeconds } from '../../src/commands/backup/proof.ts';
-import type { Fingerprinter } from '../../src/commands/backup/trace.ts';
+import { markerLeaseTtlSeconds } from '../../src/backup/lineage/containment-proof.ts';
+import type { Fingerprinter } from '../../src/backup/lineage/fingerprint.ts';
 
 interface StoredRow {
   readonly main: number;

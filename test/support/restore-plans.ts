@@ -1,8 +1,8 @@
 /** Asks the restore planner single questions about a catalog. */
-import type { BackupCatalog, Manifest } from '../../src/commands/backup/catalogue.ts';
-import type { StorageFileInfo } from '../../src/commands/backup/place.ts';
-import { findHigherRevisionPlan, findDivergedBackup } from '../../src/commands/backup/restore-advice.ts';
-import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from '../../src/commands/backup/restore-planner.ts';
+import type { BackupCatalog, Manifest } from '../../src/backup/catalog.ts';
+import type { StorageFileInfo } from '../../src/backup/storage/storage.ts';
+import { findHigherRevisionPlan, findDivergedBackup } from '../../src/backup/restore/restore-advice.ts';
+import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from '../../src/backup/restore/restore-planner.ts';
 
 /** The base of the best plan. */
 export const choose = ({ entries }: BackupCatalog, location: string, target: RestoreTarget & { nowMs?: number }, files: StorageFileInfo[] = []): Manifest =>

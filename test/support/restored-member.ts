@@ -1,6 +1,6 @@
 import { silentLog } from '../../src/base/log.ts';
 import { Client } from '../../src/client/client.ts';
-import { writeStoreAsSnapshot } from '../../src/commands/backup/continuous/snapshot-of.ts';
+import { writeStoreAsSnapshot } from '../../src/backup/restore/store-snapshot.ts';
 import { RealClock } from '../../src/host/real-clock.ts';
 import { restoreSnapshot } from '../../src/server/offline/restore.ts';
 import { buildEmbeddedConfig } from '../../src/server/start/embedded.ts';

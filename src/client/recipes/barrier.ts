@@ -2,7 +2,7 @@
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, checkClient, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
-import type { Session, WaitOptions } from '../session.ts';
+import type { Session, WaitOptions } from '../concurrency/session.ts';
 import { waitForKeyEvent, createKeyIfAbsent, withAbortReason } from './keys.ts';
 import { responseRevision } from '../revision.ts';
 

@@ -3,7 +3,7 @@ import { type Bytes, compare, op } from '../client.ts';
 import { sleep } from '../connection.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
-import { rethrowAsLeaseExpired, type Session } from '../session.ts';
+import { rethrowAsLeaseExpired, type Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { waitForKeyEvent } from './keys.ts';
 

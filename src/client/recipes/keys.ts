@@ -6,7 +6,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { argumentToBytes, compare, op, type Bytes, type Client, type Span } from '../client.ts';
-import { rethrowAsLeaseExpired, type WaitOptions } from '../session.ts';
+import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
 import { sleep } from '../connection.ts';
 import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable, isClusterOutageError } from '../outage.ts';

@@ -5,9 +5,9 @@
  */
 import { utf8Text } from '../../base/bytes.ts';
 import { argumentToBytes, checkClient, op, type Bytes, type Client } from '../client.ts';
-import { Mutex } from '../mutex.ts';
+import { Mutex } from '../concurrency/mutex.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
-import type { WaitOptions } from '../session.ts';
+import type { WaitOptions } from '../concurrency/session.ts';
 import { sleep } from '../connection.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { retryWriteUntilAcked } from './keys.ts';

@@ -11,7 +11,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict } from './keys.ts';
-import { QueueConsumer } from './queue-items.ts';
+import { QueueConsumer } from './queue-consumer.ts';
 import { responseRevision } from '../revision.ts';
 
 const priorityMax = 65_535;

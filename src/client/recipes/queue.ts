@@ -6,7 +6,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import type { Bytes, Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
-import { QueueConsumer } from './queue-items.ts';
+import { QueueConsumer } from './queue-consumer.ts';
 
 /**
  * A first-in, first-out queue for several writers and readers.

@@ -7,12 +7,12 @@
  */
 import type { CallOptions } from '../../wire/channel.ts';
 import { type Bytes, compare } from '../client.ts';
-import { checkSession, type Session, type WaitOptions } from '../session.ts';
-import { isRetryableDeleteError, waitForEarlierWaiters, leaveLockQueue } from '../turns.ts';
+import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
+import { isRetryableDeleteError, waitForEarlierWaiters, leaveLockQueue } from '../concurrency/wait-queue.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { LockKeyMonitor } from '../held-key.ts';
-import { withLateWriteCleanup } from '../late-writes.ts';
+import { LockKeyMonitor } from '../concurrency/lock-key-monitor.ts';
+import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 

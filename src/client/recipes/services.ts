@@ -6,10 +6,10 @@
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
-import { Session, type WaitOptions } from '../session.ts';
+import { Session, type WaitOptions } from '../concurrency/session.ts';
 import { sleep } from '../connection.ts';
 import { EtcdError } from '../errors.ts';
-import { interruptibleGenerator } from '../leavable.ts';
+import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { isClusterOutageError } from '../outage.ts';
 import { recreateKeyWhenDeleted } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';

@@ -2,7 +2,7 @@
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { isClusterOutageError, sleepBeforeOutageRetry } from '../outage.ts';
-import { Session } from '../session.ts';
+import { Session } from '../concurrency/session.ts';
 
 const ttlSecondsDefault = 10;
 /** Longest attempt to revoke a session's lease, ms. Otherwise it expires by itself. */

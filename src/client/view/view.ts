@@ -1,11 +1,11 @@
-/** A live, typed copy of a prefix. `follower.ts` keeps it current. */
+/** A live, typed copy of a prefix. `synchronizer.ts` keeps it current. */
 import { RpcError } from '../../api/status.ts';
 import { channelClosedStatus } from '../../wire/channel-options.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
-import { interruptibleGenerator } from '../leavable.ts';
+import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
 import { ViewContents, type KeyChange, type ViewKeyUpdate } from './contents.ts';
-import { ViewSynchronizer, type KeyRange, type ViewSource } from './follower.ts';
+import { ViewSynchronizer, type KeyRange, type ViewSource } from './synchronizer.ts';
 import { type InvalidValueError, type ParseValue, createSchemaParser, type StandardSchema } from './parse.ts';
 
 /** How a view reads its values, and whom it notifies. Without `schema` and `parse`, values are text. */

@@ -1,5 +1,5 @@
 import { Auth } from '../../api/gen/methods.ts';
-import { findEtcdErrorName } from '../../client/portions.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';

@@ -4,9 +4,9 @@ import { isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
 import { confirmationFlags, confirmAction, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import { responseWithMessage } from '../printers/kinds.ts';
+import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,

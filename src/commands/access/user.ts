@@ -3,7 +3,7 @@ import { confirmationFlags, confirmAction, confirmWithPreview, type ActionPrevie
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { stdin, writeStdout } from '../process/output.ts';
-import { responseWithMessage } from '../printers/kinds.ts';
+import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
 /**

@@ -1,15 +1,15 @@
 /** Flags for encryption keys, and functions that read these keys. */
 import { readFileSync } from 'node:fs';
-import { decodeTextWithBom } from '../../base/file-text.ts';
+import { decodeTextWithBom } from '../../base/text/file-text.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
-import type { BackupSecretKey } from './sealed-file.ts';
-import type { BackupEncryption } from './encryption.ts';
-import type { DecryptionKeyRing } from './key-ring.ts';
-import type { BackupToolsModule } from './open-place.ts';
-import { encryptionKeyCandidates, parseEncryptionKeyFile, parsePassphrase, passphraseCandidates } from './secret-file.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
+import type { BackupSecretKey } from '../../backup/crypto/encrypted-file.ts';
+import type { BackupEncryption } from '../../backup/crypto/encryption.ts';
+import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
+import type { BackupToolsModule } from './open-storage.ts';
+import { encryptionKeyCandidates, parseEncryptionKeyFile, parsePassphrase, passphraseCandidates } from '../../backup/crypto/secret-file.ts';
 
 const secretFlags: readonly FlagSpec[] = [
   {

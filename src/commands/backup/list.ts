@@ -1,7 +1,7 @@
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { backupSourceFlags, withStorage } from './open-place.ts';
+import { backupSourceFlags, withStorage } from './open-storage.ts';
 import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
 
 export const backupListCommand: CommandSpec = {

@@ -1,10 +1,10 @@
 /** Settings of a restored member, and the next steps for the user. */
 import { AlarmType } from '../../api/gen/etcdserverpb.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import { quoteShellWord } from '../cluster/doctor/remedy-line.ts';
+import { quoteShellWord } from '../cluster/remedy-command.ts';
 import { parseRestoreMemberFlags, restoreMemberFlags } from '../util/snapshot.ts';
 
 /** The data with which the new cluster begins. */

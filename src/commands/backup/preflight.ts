@@ -8,7 +8,7 @@ import { parseEndpoint } from '../../client/options.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { toBackupCommandError, withStorage } from './open-place.ts';
+import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { parseBackupOutputFormat } from './print.ts';
 
 /** @throws CommandError, the same as a single run would */
@@ -23,7 +23,7 @@ export async function checkBackupServiceSettings(inv: CommandInvocation): Promis
     options.endpoints.forEach(checkEndpoint);
     if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
   } catch (error) {
-    const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
+    const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
     const isLookup = inv.flags.string('discovery-srv') !== '' && !(error instanceof CommandError && error.exit === ExitCode.BadArgs);
     if (!isLookup) throw toBackupCommandError(error, backups, offline);
   }

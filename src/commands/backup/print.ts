@@ -1,8 +1,8 @@
 /** Formats backups as rows, for the output of `run`, `list` and `restore`. */
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import type { Manifest } from './catalogue.ts';
+import type { Manifest } from '../../backup/catalog.ts';
 
 const header = ['name', 'time', 'revision', 'size', 'version', 'cluster', 'encrypted'];
 
@@ -39,6 +39,6 @@ export function manifestToJsonObject({
 
 export async function formatManifests(entries: readonly Manifest[], format: 'simple' | 'table'): Promise<string> {
   if (format === 'simple') return entries.map((e) => `${row(e).join(', ')}\n`).join('');
-  const { renderFittedBoxTable } = await import('../printers/box.ts');
+  const { renderFittedBoxTable } = await import('../printers/box-table.ts');
   return renderFittedBoxTable(header, entries.map(row), process.stdout.columns);
 }

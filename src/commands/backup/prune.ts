@@ -1,12 +1,12 @@
 import type { CommandSpec } from '../cli/spec.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { type BackupToolsModule, backupSourceFlags, withStorage } from './open-place.ts';
-import type { Manifest } from './catalogue.ts';
-import type { RetentionRule } from './keep.ts';
-import type { BackupStorage } from './place.ts';
+import { type BackupToolsModule, backupSourceFlags, withStorage } from './open-storage.ts';
+import type { Manifest } from '../../backup/catalog.ts';
+import type { RetentionRule } from '../../backup/retention/retention.ts';
+import type { BackupStorage } from '../../backup/storage/storage.ts';
 
 /** How many small files are removed at the same time. */
 const removalConcurrency = 16;

@@ -3,7 +3,7 @@ import { ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
-import { backupSourceFlags, withStorage } from './open-place.ts';
+import { backupSourceFlags, withStorage } from './open-storage.ts';
 
 export const backupRelistCommand: CommandSpec = {
   name: 'relist',

@@ -1,19 +1,19 @@
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
-import type { Manifest } from './catalogue.ts';
-import type { FullBackupCache, OpenedBackup } from './difference/backup-file.ts';
+import type { Manifest } from '../../backup/catalog.ts';
+import type { FullBackupCache, OpenedBackup } from '../../backup/differential/backup-file.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
 import { adviseOnAlarms, adviseOnRevisionBump, adviseOnRestoringPeers, adviseOnQuota, restoredMemberFlags, parseRestoredMember, peerUrlsOfOtherMembers } from './new-cluster.ts';
-import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-place.ts';
-import type { RestorePlan } from './restore-planner.ts';
-import type { RestorePoint } from './restore-point.ts';
+import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-storage.ts';
+import type { RestorePlan } from '../../backup/restore/restore-planner.ts';
+import type { RestorePoint } from '../../backup/restore/restore-point.ts';
 
 const copyBytes = 1024 * 1024;
 
@@ -41,9 +41,9 @@ export async function withVerifiedRestorePoint(
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<void> {
   const [{ openRestorePoint }, { openSnapshotAsStore }, { ReplayedStore, unknownLeaseTtlSeconds }] = await Promise.all([
-    import('./restore-point.ts'),
-    import('./continuous/snapshot-of.ts'),
-    import('./continuous/past.ts'),
+    import('../../backup/restore/restore-point.ts'),
+    import('../../backup/restore/store-snapshot.ts'),
+    import('../../backup/restore/replayed-store.ts'),
   ]);
   const keys = await loadDecryptionKeyRing(inv, all.backups);
   const point = await openRestorePoint(inv, all, keys, prepare);
@@ -72,7 +72,7 @@ async function compact({ flags }: CommandInvocation, selected: VerifiedRestorePo
   const given = flags.given(compactFlag.name) ? flags.int(compactFlag.name) : selected.compacted;
   if (given > revision) throw badArgsError(`--compact-revision is at most ${revision}, the revision to restore`);
   const compacted = flags.bool('mark-compacted') ? revision : given;
-  const content = (await import('./compacted-store.ts')).compactStoreContent(selected.content, compacted);
+  const content = (await import('../../backup/restore/compacted-store.ts')).compactStoreContent(selected.content, compacted);
   if (content === selected.content) return { content, compacted: 0 };
   if (!flags.given(compactFlag.name) && !flags.bool('mark-compacted'))
     writeStderr(`the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`);
@@ -99,7 +99,7 @@ export async function verifyBeforeRestore(
     const isWhole = error instanceof backups.FullBackupCorruptError;
     const isOther = error instanceof backups.ManifestMismatchError;
     if (!(error instanceof offline.OfflineToolError || isWhole || isOther)) throw error;
-    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([import('./restore-advice.ts'), import('./restore-planner.ts')]);
+    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([import('../../backup/restore/restore-advice.ts'), import('../../backup/restore/restore-planner.ts')]);
     const damaged = isWhole ? (entry.since ?? entry.name) : entry.name;
     const isUsable = (e: Manifest): boolean => e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
     const files = await place.list();
@@ -202,7 +202,7 @@ export const backupFetchCommand: CommandSpec = {
           const { entry, file, revision, isBackup, seenRevision } = selected;
           const [{ content, compacted }, { writeStoreAsSnapshot }] = await Promise.all([
             compact(inv, selected),
-            import('./continuous/snapshot-of.ts'),
+            import('../../backup/restore/store-snapshot.ts'),
           ]);
           let sizeBytes = 0;
           const write = (bytes: Uint8Array): void => {

@@ -1,18 +1,18 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
-import { revokeMarkerLeases } from './marks.ts';
-import { fetchClusterIdHex, fetchSnapshotFromBestMember } from './members.ts';
-import type { Manifest } from './catalogue.ts';
-import type { BackupEncryption } from './encryption.ts';
-import type { BackupJobStatus } from './job-status.ts';
+import { revokeMarkerLeases } from '../../backup/lineage/marker-leases.ts';
+import { fetchClusterIdHex, fetchSnapshotFromBestMember } from '../../backup/snapshot-source.ts';
+import type { Manifest } from '../../backup/catalog.ts';
+import type { BackupEncryption } from '../../backup/crypto/encryption.ts';
+import type { BackupJobStatus } from '../../backup/job-status.ts';
 import { encryptFlags, loadBackupEncryption } from './key-flags.ts';
-import type { ChainBaseOptions, BackupResult } from './make.ts';
-import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-place.ts';
+import type { ChainBaseOptions, BackupResult } from '../../backup/take-backup.ts';
+import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-storage.ts';
 import { formatManifests, manifestToJsonObject, parseBackupOutputFormat } from './print.ts';
 import { isOutOfSpaceError, backupStillExists, pruneBackups } from './prune.ts';
 
@@ -142,7 +142,7 @@ async function backUpPeriodically(inv: CommandInvocation, everyMs: number, optio
       const isMade = error instanceof PruneFailedError;
       status.failed({ isBackupMade: isMade });
       if (!isMade) writeStderr(`${new Date().toISOString()} no backup was made\n`);
-      const { reportCommandError } = await import('../cli/tell-error.ts');
+      const { reportCommandError } = await import('../cli/report-error.ts');
       reportCommandError(error, inv);
       failures = isMade ? 0 : failures + 1;
       make &&= !isMade;
@@ -158,8 +158,8 @@ async function backUpPeriodically(inv: CommandInvocation, everyMs: number, optio
  */
 async function backUpContinuously(inv: CommandInvocation, everyMs: number, options: RunOptions, status: BackupJobStatus): Promise<boolean> {
   const [{ runContinuousBackup }, { reportCommandError }, { RealClock }] = await Promise.all([
-    import('./continuous/continuous.ts'),
-    import('../cli/tell-error.ts'),
+    import('./continuous.ts'),
+    import('../cli/report-error.ts'),
     import('../../host/real-clock.ts'),
   ]);
   const tell = (error: unknown): void => {
@@ -192,8 +192,8 @@ async function backUpContinuously(inv: CommandInvocation, everyMs: number, optio
 async function runAsService(inv: CommandInvocation, options: RunOptions): Promise<number> {
   const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] = await Promise.all([
     import('./preflight.ts'),
-    import('./job-status.ts'),
-    import('./metrics-server.ts'),
+    import('../../backup/job-status.ts'),
+    import('../../backup/metrics-server.ts'),
     import('../../host/real-clock.ts'),
   ]);
   await checkBackupServiceSettings(inv);
@@ -275,7 +275,7 @@ export const backupRunCommand: CommandSpec = {
     if (flags.duration('whole-every') < 0) throw badArgsError('--whole-every cannot be negative');
     const isService = flags.bool('continuous') || everyMs > 0;
     if (flags.given('listen-metrics-urls') && !isService) throw badArgsError('--listen-metrics-urls requires --every or --continuous');
-    const [backups, offline] = await Promise.all([import('./backups.ts'), import('../util/offline.ts')]);
+    const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
     let rules: RetentionRules;
     try {
       rules = backups.parseRetentionRules(flags.strings('keep'));

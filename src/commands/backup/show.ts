@@ -1,16 +1,16 @@
 import { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Lease } from '../../api/gen/leasepb.ts';
 import { compareBytes, hasPrefix } from '../../base/bytes.ts';
-import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../client/export-records.ts';
+import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../bulk/export-records.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
-import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-place.ts';
+import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
 import { withVerifiedRestorePoint } from './restore.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };

@@ -1,15 +1,15 @@
 import { formatDuration } from '../../base/duration.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
-import type { Manifest } from './catalogue.ts';
-import type { FullBackupCache } from './difference/backup-file.ts';
+import type { Manifest } from '../../backup/catalog.ts';
+import type { FullBackupCache } from '../../backup/differential/backup-file.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
-import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-place.ts';
-import type { DecryptionKeyRing } from './key-ring.ts';
+import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-storage.ts';
+import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 
 /** Returns the result for a sound backup. @throws if it is damaged */
 async function check({ backups, offline, tool, place, quiet }: BackupContext, keys: DecryptionKeyRing, last: FullBackupCache, entry: Manifest): Promise<string> {
@@ -35,7 +35,7 @@ async function check({ backups, offline, tool, place, quiet }: BackupContext, ke
 
 /** Reads manifests and the state of continuous backups, but no data. */
 async function checkAge(inv: CommandInvocation, { backups, place }: BackupContext): Promise<boolean> {
-  const { describeBackupFreshness, assessBackupFreshness } = await import('./freshness.ts');
+  const { describeBackupFreshness, assessBackupFreshness } = await import('../../backup/freshness.ts');
   const clusterId = inv.flags.string('cluster-id');
   const files = await place.list();
   const catalogue = await backups.readBackupCatalog(place, files);
@@ -51,7 +51,7 @@ async function checkAge(inv: CommandInvocation, { backups, place }: BackupContex
 }
 
 async function checkRestore(inv: CommandInvocation, all: BackupContext): Promise<void> {
-  const { runTestRestore } = await import('./rehearsal.ts');
+  const { runTestRestore } = await import('../../backup/restore/test-restore.ts');
   const { backup, revision, bytes, durationMs } = await runTestRestore(inv, all);
   writeStdout(
     `${backup}: restored, started and written to; revision ${revision}, size ${humanBytes(bytes)}, duration ${formatDuration(durationMs)}\n`,

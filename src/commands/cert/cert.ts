@@ -2,7 +2,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
-import type * as certificates from './certificates.ts';
+import type * as certificates from '../../ops/certificates.ts';
 
 type Certificates = typeof certificates;
 
@@ -42,7 +42,7 @@ function parseOutputFormat(inv: CommandInvocation): 'simple' | 'json' {
 
 /** Runs `work`; turns errors about files and names into CommandErrors. @throws CommandError */
 async function withCertificates<T>(work: (c: Certificates) => Promise<T> | T): Promise<T> {
-  const c = await import('./certificates.ts');
+  const c = await import('../../ops/certificates.ts');
   try {
     return await work(c);
   } catch (error) {

@@ -5,7 +5,7 @@ import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from './flags.ts';
 import type { PasswordSource } from './password-cache.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 
 /** Some members may be down when a command sends its first request: skip those at once. */
 const requestBytesMax = 2 * 1024 * 1024;

@@ -3,8 +3,8 @@
  * `--confirm` ask first. On a protected cluster, these commands always ask.
  */
 import { Cluster } from '../../api/gen/methods.ts';
-import { urlHostname, isLoopback } from '../../client/hosts.ts';
-import { isTimeoutOrUnavailable } from '../../client/portions.ts';
+import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
+import { isTimeoutOrUnavailable } from '../../bulk/txn-splitter.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { protectedContextForEndpoints, protectedContextForFlags, readContexts } from './contexts.ts';
 import type { CommandInvocation } from './invocation.ts';

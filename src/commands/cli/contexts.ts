@@ -4,11 +4,11 @@
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { decodeTextFile } from '../../base/file-text.ts';
-import { writeFileAtomically } from '../../host/place-file.ts';
+import { decodeTextFile } from '../../base/text/file-text.ts';
+import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
-import { resolveAtomicWriteTarget } from '../process/whole-file.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
+import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { FlagError, ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 
@@ -153,7 +153,7 @@ function isHeld(fd: number, name: string, tryLock: (fd: number) => boolean): boo
  * lock.
  */
 async function lockContexts(file: string): Promise<() => void> {
-  const { tryLockFile } = await import('../../host/file-lock.ts');
+  const { tryLockFile } = await import('../../host/disk/file-lock.ts');
   const name = `${file}.lock`;
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   for (const deadline = performance.now() + lockMsMax; performance.now() < deadline;) {

@@ -1,11 +1,11 @@
 /** `--decode` and its related flags, for all commands that show values. */
 import { readFileSync } from 'node:fs';
-import { detectUtf16Bom } from '../../base/file-text.ts';
+import { detectUtf16Bom } from '../../base/text/file-text.ts';
 import type { ValueDecoder, DecodedValue } from '../../decode/values.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr } from '../process/output.ts';
-import { escapeTextForTerminal } from '../text/quote.ts';
+import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import type { ParsedFlags } from './flags.ts';
 import type { FlagSpec } from './spec.ts';
 

@@ -2,7 +2,7 @@
  * Parses flags like etcd's tools: their position, the notation of values, and the error messages.
  */
 import { counter, NumberParseError, parseBool, parseDuration, parseInt64, parseSeconds, parseUint64 } from '../text/go-numbers.ts';
-import { quote } from '../text/quote.ts';
+import { quote } from '../../base/text/quote.ts';
 import type { FlagSpec, FlagType } from './spec.ts';
 
 /** An invalid command line. */

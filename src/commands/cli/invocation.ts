@@ -7,7 +7,7 @@ import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import type { ResponseKind, ResponsesByKind } from '../printers/kinds.ts';
+import type { ResponseKind, ResponsesByKind } from '../printers/response-kinds.ts';
 import type { Printer } from '../printers/printer.ts';
 import { applyEnvironmentToFlags, envVariableForFlag } from './environment.ts';
 import { clientOptionsFromFlags } from './client-options.ts';
@@ -19,7 +19,7 @@ import { badArgsError } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
 import type { CommandPath, CommandSpec, FlagSpec } from './spec.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -201,7 +201,7 @@ export class CommandInvocation {
   async within(client: Client): Promise<Client> {
     const prefix = this.namespace;
     if (prefix.length === 0) return client;
-    const { withNamespace } = await import('../../client/namespace.ts');
+    const { withNamespace } = await import('../../client/layers/namespace.ts');
     return withNamespace(client, prefix);
   }
 

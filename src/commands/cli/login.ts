@@ -2,11 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { decodeTextWithBom } from '../../base/file-text.ts';
+import { decodeTextWithBom } from '../../base/text/file-text.ts';
 import type { TokenStore } from '../../client/options.ts';
-import { writeFileAtomically } from '../../host/place-file.ts';
+import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { xdgUserDirectory } from './contexts.ts';
 import type { ParsedFlags } from './flags.ts';
 

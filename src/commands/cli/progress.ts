@@ -3,10 +3,10 @@
  * terminal, or under etcd's names.
  */
 import { isatty } from 'node:tty';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { escapeTextForTerminal } from '../text/quote.ts';
-import { shouldUseColor } from './colours.ts';
+import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import { shouldUseColor } from './colors.ts';
 import type { CommandInvocation } from './invocation.ts';
 
 export interface ProgressIndicator {

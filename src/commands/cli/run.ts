@@ -4,8 +4,8 @@
  */
 import { isatty } from 'node:tty';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { editDistance } from '../../base/edit-distance.ts';
-import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find.ts';
+import { editDistance } from '../../base/text/edit-distance.ts';
+import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from './flags.ts';
 import { CommandInvocation, type CliProgram } from './invocation.ts';
 import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
@@ -100,7 +100,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     // it matters less.
     await drainStdout().catch(() => undefined);
     if (error.message !== '' || error.cause !== undefined) {
-      const { reportCommandError } = await import('./tell-error.ts');
+      const { reportCommandError } = await import('./report-error.ts');
       reportCommandError(error, inv);
     }
     return error.exit;

@@ -5,7 +5,7 @@
  */
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { NumberParseError, mapNumberParseError } from '../text/go-numbers.ts';
-import { bytesToArgument } from '../text/quote.ts';
+import { bytesToArgument } from '../../base/text/quote.ts';
 
 /**
  * A quoted text, or a word that does not begin with a quote and, if possible, does not end with
@@ -102,9 +102,4 @@ export function unquoteWord(word: string): string {
     } else bad();
   }
   return bytesToArgument(Buffer.concat(parts));
-}
-
-/** `1 key`, `2 keys`. */
-export function pluralizeCount(n: number, what: string): string {
-  return `${n} ${what}${n === 1 ? '' : 's'}`;
 }

@@ -2,13 +2,13 @@ import { Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
-import { reportUnreachableEndpoint } from '../cli/explain.ts';
+import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
@@ -82,7 +82,7 @@ export const defragCommand: CommandSpec = {
 /** Whether a member that answers no call runs: an etcd shows its metrics also while it defragments. */
 async function isMemberRunning(inv: CommandInvocation, endpoint: string): Promise<boolean> {
   if (endpoint === '') return false;
-  const { probeHttp } = await import('../../client/visit.ts');
+  const { probeHttp } = await import('../../client/health/endpoint-probe.ts');
   const client = await clientOptionsFromFlags(inv.flags);
   const { code } = await probeHttp(parseEndpoint(endpoint, client.tls !== undefined), '/metrics', {
     client,

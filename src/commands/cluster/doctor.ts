@@ -3,11 +3,11 @@ import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 import { writeStdout } from '../process/output.ts';
-import type { DoctorFinding, FindingSeverity } from './doctor/case.ts';
-import type { DoctorReport } from './doctor/judge.ts';
-import { captureConnectionArgs } from './doctor/remedy-line.ts';
+import type { DoctorFinding, FindingSeverity } from '../../ops/doctor/rule-context.ts';
+import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
+import { captureConnectionArgs } from './remedy-command.ts';
 
 /** Exit codes as in Nagios plugins. */
 const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = { healthy: 0, warning: 1, critical: 2, unknown: 3 };
@@ -57,8 +57,8 @@ export const doctorCommand: CommandSpec = {
 
 async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureConnectionArgs>): Promise<DoctorReport> {
   const [{ collectFacts }, { diagnoseCluster }, { lookup }] = await Promise.all([
-    import('./doctor/look.ts'),
-    import('./doctor/judge.ts'),
+    import('../../ops/doctor/collect-facts.ts'),
+    import('../../ops/doctor/diagnose.ts'),
     import('node:dns/promises'),
   ]);
   let client;

@@ -2,7 +2,7 @@ import { DowngradeRequest_DowngradeAction as Action } from '../../api/gen/etcdse
 import { Maintenance } from '../../api/gen/methods.ts';
 import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
-import { responseWithMessage } from '../printers/kinds.ts';
+import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 

@@ -2,11 +2,11 @@
 import { Cluster } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
-import { isGrpcProxyMemberList } from '../../client/members-of.ts';
+import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
-import { reportUnreachableEndpoint } from '../cli/explain.ts';
+import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatRpcError } from '../cli/rpc-failure.ts';
 import { writeStderr } from '../process/output.ts';

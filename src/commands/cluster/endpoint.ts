@@ -5,12 +5,12 @@ import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
-import { reportUnreachableEndpoint } from '../cli/explain.ts';
+import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import type { EndpointHealth, ResponsesByKind } from '../printers/kinds.ts';
+import type { EndpointHealth, ResponsesByKind } from '../printers/response-kinds.ts';
 import { queryEachEndpoint, rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
 
 /** The key that the health check reads; it need not exist. */
@@ -82,8 +82,8 @@ const sharedFormats = ['simple', 'fields', 'json', 'table', 'protobuf'];
 /** The tsetcd version of an endpoint, from its metrics; undefined for etcd. */
 async function fetchTsetcdVersion(inv: CommandInvocation, endpoint: string): Promise<string | undefined> {
   const [{ probeHttp }, { ScrapedMetrics, tsetcdVersionFromMetrics }] = await Promise.all([
-    import('../../client/visit.ts'),
-    import('../../client/metrics-text.ts'),
+    import('../../client/health/endpoint-probe.ts'),
+    import('../../client/health/metrics-text.ts'),
   ]);
   const client = await clientOptionsFromFlags(inv.flags);
   const target = parseEndpoint(endpoint, client.tls !== undefined);

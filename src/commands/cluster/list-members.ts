@@ -4,8 +4,8 @@ import { Code, RpcError } from '../../api/status.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { etcdErrorName } from '../../client/errors.ts';
-import { isGrpcProxyMemberList } from '../../client/members-of.ts';
-import { findRpcErrorCause } from '../../client/portions.ts';
+import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
+import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 
 /**

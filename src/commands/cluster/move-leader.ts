@@ -5,7 +5,7 @@ import { badArgsError } from '../process/exit.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { responseWithMessage } from '../printers/kinds.ts';
+import { responseWithMessage } from '../printers/response-kinds.ts';
 import { formatUnpaddedHexId } from '../printers/simple.ts';
 import { mapNumberParseError, parseUint64 } from '../text/go-numbers.ts';
 import { createEndpointClient } from './each-endpoint.ts';

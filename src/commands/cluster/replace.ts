@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
-import { type MemberPresence, canCountOnForQuorum } from '../../client/presence.ts';
+import { type MemberPresence, canCountOnForQuorum } from '../../client/health/presence.ts';
 import { confirmationFlags, confirmWithPreview, type ActionPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
@@ -12,12 +12,12 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError } from './list-members.ts';
-import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-note.ts';
-import { mustRemoveOldMemberFirst, isTransientMembershipError, isUnhealthyClusterError, ReplacementPlanner, toPrintableText, describeStrayMember } from './replace-plan.ts';
-import { promoteLearner } from './promote.ts';
-import { peersMissingFromSuccessor, probeMemberPresence } from './spare-change.ts';
-import { formatMemberStartCommands } from '../text/start-lines.ts';
-import { checkPeerUrls } from './urls.ts';
+import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-record.ts';
+import { mustRemoveOldMemberFirst, isTransientMembershipError, isUnhealthyClusterError, ReplacementPlanner, toPrintableText, describeStrayMember } from '../../ops/replace-plan.ts';
+import { promoteLearner } from '../../ops/promote.ts';
+import { peersMissingFromSuccessor, probeMemberPresence } from '../../ops/fault-tolerance-change.ts';
+import { formatMemberStartCommands } from '../text/start-commands.ts';
+import { checkPeerUrls } from './peer-urls.ts';
 
 /**
  * How long to repeat a step that the cluster refuses, ms. Members that have just connected need

@@ -1,13 +1,13 @@
 import { RpcError } from '../../api/status.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { formatRawRpcError } from '../cli/rpc-failure.ts';
-import { resolveAtomicWriteTarget } from '../process/whole-file.ts';
+import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { downloadVerifiedSnapshot } from './snapshot-stream.ts';
+import { downloadVerifiedSnapshot } from '../../ops/snapshot-stream.ts';
 
 const interruptedError = (text: string, cause?: unknown): CommandError => new CommandError(ExitCode.Interrupted, text, { cause });
 

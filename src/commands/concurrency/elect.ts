@@ -1,13 +1,13 @@
 import { KV } from '../../api/gen/methods.ts';
-import { Election, observeLeaderWithHeaders } from '../../client/election.ts';
-import { Session } from '../../client/session.ts';
+import { Election, observeLeaderWithHeaders } from '../../client/concurrency/election.ts';
+import { Session } from '../../client/concurrency/session.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
 
 async function listen(inv: CommandInvocation, name: string): Promise<void> {

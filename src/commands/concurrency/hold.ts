@@ -1,5 +1,5 @@
 /** Keeps a lock or a leadership until the command is interrupted. */
-import type { Session } from '../../client/session.ts';
+import type { Session } from '../../client/concurrency/session.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { waitForAbort } from '../process/signals.ts';
 

@@ -1,6 +1,6 @@
 import { KV } from '../../api/gen/methods.ts';
-import { Mutex } from '../../client/mutex.ts';
-import { Session } from '../../client/session.ts';
+import { Mutex } from '../../client/concurrency/mutex.ts';
+import { Session } from '../../client/concurrency/session.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { runChildCommand } from '../process/child.ts';
@@ -8,7 +8,7 @@ import { writeStderr } from '../process/output.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal, timerMsMax } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { bytesToArgument, quote, argumentToBytes } from '../text/quote.ts';
+import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
 
 /**

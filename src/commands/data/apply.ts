@@ -1,18 +1,18 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
-import { type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
-import { BatchedKeyReader } from '../../client/portions.ts';
+import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
+import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { prefixRange } from '../kv/keys.ts';
+import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
-import { openKeyValueFile } from './entries.ts';
-import { confirmAndApplyPlan } from './pair-changes.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
+import { confirmAndApplyPlan } from './apply-plan.ts';
 
 /** Keys that are read at a time while the changes are planned; their values are in memory. */
 const lookupBatchKeys = 100;

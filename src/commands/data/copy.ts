@@ -1,11 +1,11 @@
-import { planCopyOrMove } from '../../client/transfer.ts';
+import { planCopyOrMove } from '../../bulk/transfer.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
-import { confirmAndApplyPlan } from './pair-changes.ts';
+import { confirmAndApplyPlan } from './apply-plan.ts';
 
 async function run(inv: CommandInvocation, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;

@@ -1,6 +1,6 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Client } from '../../client/client.ts';
-import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../client/pair-differences.ts';
+import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../bulk/key-value-diff.ts';
 import type { DecodedValue } from '../../decode/values.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { outputFlags } from '../cli/output-flags.ts';
@@ -11,11 +11,11 @@ import { BufferedStdout, writeStderr } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { prefixRange } from '../kv/keys.ts';
+import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 
 /** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
 export interface DiffSide {
@@ -66,7 +66,7 @@ function formatDifference(d: KeyValueDiff, keysOnly: boolean, byLine: LineDiffer
 type LineDiffer = (d: KeyValueDiff) => readonly string[] | undefined;
 
 async function decodedLines(show: Show): Promise<LineDiffer> {
-  const { diffValueLines } = await import('./value-lines.ts');
+  const { diffValueLines } = await import('./line-diff.ts');
   return (d) => {
     const textOf = (kv: KeyValue): string | undefined => (kv.value.length === 0 ? '' : show(kv.value)?.text());
     const [before, after] = [d.old && textOf(d.old), d.new && textOf(d.new)];

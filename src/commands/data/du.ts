@@ -1,15 +1,15 @@
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { EtcdError } from '../../client/errors.ts';
-import { forEachHistoryEvent, etcdHistoryRevisionsMax, isHistoryCostly } from '../../client/key-history.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { forEachHistoryEvent, etcdHistoryRevisionsMax, isHistoryCostly } from '../../bulk/key-history.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { type KeyRange, prefixRange } from '../kv/keys.ts';
+import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 
 interface PrefixUsage {
   readonly name: string;

@@ -10,9 +10,9 @@ import { stripAddedFinalNewline } from '../../decode/line-end.ts';
 import { decodeFlags, displayDecoderFromFlags } from '../cli/decode-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr } from '../process/output.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 
 /** Longest name of the temporary file; with its extension, it must fit in 255 bytes. */

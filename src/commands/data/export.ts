@@ -1,17 +1,17 @@
 import { statSync } from 'node:fs';
 import { Lease } from '../../api/gen/methods.ts';
-import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../client/export-records.ts';
+import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../bulk/export-records.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { prefixRange } from '../kv/keys.ts';
+import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
-import { pluralizeCount } from '../cli/words.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 
 /** Reads the granted TTL of each lease once. */
 class LeaseTtlCache {

@@ -1,11 +1,11 @@
 import { utf8Bytes } from '../../base/bytes.ts';
-import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/glob.ts';
+import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { prefixRange } from '../kv/keys.ts';
+import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
-import { bytesToArgument, argumentToBytes } from '../text/quote.ts';
+import { bytesToArgument, argumentToBytes } from '../../base/text/quote.ts';
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 1024, mi: 1024 ** 2 };
 

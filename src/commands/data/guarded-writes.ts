@@ -1,16 +1,16 @@
 /** Writes planned changes, and reports those that were skipped. */
 import type { PutRequest } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { GuardedChangeWriter as Writes } from '../../client/guarded-writes.ts';
-import { type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
-import { BatchedKeyReader } from '../../client/portions.ts';
+import { GuardedChangeWriter as Writes } from '../../bulk/guarded-writer.ts';
+import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
+import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 import { revisionMismatchError } from '../kv/put.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { quoteIfUnprintable } from '../text/quote.ts';
+import { quoteIfUnprintable } from '../../base/text/quote.ts';
 
 /** Maximum number of keys that are named. */
 export const listedKeysMax = 20;

@@ -1,8 +1,8 @@
 import { KV } from '../../api/gen/methods.ts';
-import { etcdHistoryRevisionsMax, isHistoryCostly, type KeyChange, readKeyHistory } from '../../client/key-history.ts';
+import { etcdHistoryRevisionsMax, isHistoryCostly, type KeyChange, readKeyHistory } from '../../bulk/key-history.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { withBackupFlags } from '../backup/past-flags.ts';
+import { withBackupFlags } from '../backup/backup-flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { outputFlags } from '../cli/output-flags.ts';
@@ -11,8 +11,8 @@ import { formatDecodedLine } from '../printers/decoded.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import type { PrintOptions } from '../printers/printer.ts';
 import { formatPaddedHexId } from '../printers/simple.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
-import { type RevisionInfoMap, timeAndUserColumns, formatIsoTime, RevisionInfoFetcher } from '../kv/known-times.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { type RevisionInfoMap, timeAndUserColumns, formatIsoTime, RevisionInfoFetcher } from '../kv/revision-info.ts';
 
 /** A value on one line, decoded if that was asked for. */
 function valueText(value: Uint8Array, { decode }: PrintOptions): string {
@@ -35,7 +35,7 @@ function simpleText(steps: readonly KeyChange[], known: RevisionInfoMap, options
 }
 
 async function gridText(steps: readonly KeyChange[], known: RevisionInfoMap, options: PrintOptions): Promise<string> {
-  const { renderBoxTable } = await import('../printers/box.ts');
+  const { renderBoxTable } = await import('../printers/box-table.ts');
   const columns = timeAndUserColumns(steps, known);
   const rows = steps.map(({ kv, deleted }) => [
     String(kv.modRevision),
@@ -91,7 +91,7 @@ async function readHistoryFromCluster(inv: CommandInvocation, key: Uint8Array, l
 }
 
 async function readHistoryFromBackups(inv: CommandInvocation, key: Uint8Array, limit: number): Promise<KeyHistoryResult> {
-  const { readKeyHistoryFromBackups } = await import('../backup/continuous/key-past.ts');
+  const { readKeyHistoryFromBackups } = await import('../backup/backup-key-history.ts');
   const { changes, known } = await readKeyHistoryFromBackups(inv, Buffer.concat([inv.namespace, key]));
   const [first, last] = [inv.flags.int('from-rev'), inv.flags.int('to-rev') || Infinity];
   const steps = changes

@@ -1,21 +1,21 @@
 import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { readKeyHistory } from '../../client/key-history.ts';
-import { isLockKey } from '../../client/lock-key.ts';
-import { type PlannedChange, modRevisionGuard } from '../../client/pair-change.ts';
-import { findEtcdErrorName } from '../../client/portions.ts';
+import { readKeyHistory } from '../../bulk/key-history.ts';
+import { isLockKey } from '../../bulk/lock-key.ts';
+import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { pluralizeCount } from '../cli/words.ts';
-import { resolveRevisionOrTime } from '../kv/past.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { resolveRevisionOrTime } from '../kv/revision-at-time.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { argumentToBytes } from '../text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 import { diffKeyRanges, type DiffSide } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
-import { confirmAndApplyPlan } from './pair-changes.ts';
+import { confirmAndApplyPlan } from './apply-plan.ts';
 
 /**
  * What keeps a key from its old lease: it has ended, or it has keys that the user may not read.

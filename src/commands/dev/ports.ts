@@ -1,7 +1,7 @@
 /** Chooses the ports of a local cluster. */
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 
 /** Listens on all ports at once, then frees them. 0 stands for any port. @throws CommandError */
 async function probe(ports: readonly number[]): Promise<number[]> {

@@ -4,12 +4,12 @@ import { get } from 'node:http';
 import { constants, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pluralizeCount } from '../cli/words.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { programNameForHints } from '../process/program-name.ts';
-import { type DevProcess, DevProcessGroup } from './children.ts';
+import { type DevProcess, DevProcessGroup } from './dev-processes.ts';
 import { chooseFreePorts } from './ports.ts';
 
 /** How long the cluster may take to serve, and the pause between health checks, ms. */

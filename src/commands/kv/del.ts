@@ -9,9 +9,9 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { pluralizeCount } from '../cli/words.ts';
-import { quoteIfUnprintable, quote } from '../text/quote.ts';
-import { checkRangeFlags, explainNoMatch, parseKeyRange } from './keys.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { quoteIfUnprintable, quote } from '../../base/text/quote.ts';
+import { checkRangeFlags, explainNoMatch, parseKeyRange } from './key-range.ts';
 import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
 
 /** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */

@@ -12,10 +12,10 @@ import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { writeStdout } from '../process/output.ts';
-import { quote } from '../text/quote.ts';
-import type { RangeMetadata, RangeSink } from '../printers/kinds.ts';
+import { quote } from '../../base/text/quote.ts';
+import type { RangeMetadata, RangeSink } from '../printers/response-kinds.ts';
 import { hasOutputFlag, outputFlags } from '../cli/output-flags.ts';
-import { checkRangeFlags, explainNoMatch, parseKeyRange, reportExtraArgs } from './keys.ts';
+import { checkRangeFlags, explainNoMatch, parseKeyRange, reportExtraArgs } from './key-range.ts';
 import { totalKeyValueBytes, canPaginateRange, readRangeInParts, readRangeStream, type RangePart, type RangeReadOptions } from './range-parts.ts';
 
 const sortTargets: Readonly<Record<string, number>> = {
@@ -128,7 +128,7 @@ async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeR
 async function resolveAtFlag(inv: CommandInvocation): Promise<{ readonly revision?: number }> {
   if (!inv.flags.has('at') || !inv.flags.given('at')) return {};
   if (inv.flags.given('rev')) throw badArgsError('`--at` and `--rev` cannot be set at the same time, choose one');
-  const { findRevisionAtTime } = await import('./past.ts');
+  const { findRevisionAtTime } = await import('./revision-at-time.ts');
   return { revision: await findRevisionAtTime(inv, inv.flags.string('at'), process.stderr.isTTY === true) };
 }
 

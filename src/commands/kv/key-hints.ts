@@ -1,6 +1,6 @@
 /** Hints for a person whose `get`, `del` or `watch` probably does not name the keys that are meant. */
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { fetchKeyCompletions } from '../cli/key-choices.ts';
+import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import { writeStderr } from '../process/output.ts';
 
 /** A word as it must be typed in a shell. */

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
-import { formatIoError } from '../process/io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import type { PutRequest, PutResponse, RequestOp, TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { compare, op } from '../../client/client.ts';
-import { findRpcErrorCause } from '../../client/portions.ts';
+import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { mayWriteHaveApplied } from '../../client/retry.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
@@ -14,8 +14,8 @@ import { writeStderr, stdin } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
-import { argumentToBytes } from '../text/quote.ts';
-import { reportExtraArgs } from './keys.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
+import { reportExtraArgs } from './key-range.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
 function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array | undefined {

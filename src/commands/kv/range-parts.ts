@@ -17,7 +17,7 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import { EtcdError } from '../../client/errors.ts';
-import type { RangeMetadata } from '../printers/kinds.ts';
+import type { RangeMetadata } from '../printers/response-kinds.ts';
 import { waitForStdoutCapacity } from '../process/output.ts';
 
 /**

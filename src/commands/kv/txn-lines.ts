@@ -4,11 +4,11 @@
  */
 import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { findCommand } from '../cli/find.ts';
+import { findCommand } from '../cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import { splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
 import { CommandError } from '../process/exit.ts';
-import { quote } from '../text/quote.ts';
+import { quote } from '../../base/text/quote.ts';
 import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands } from './txn-syntax.ts';
 
 /** A mistake in a line. */

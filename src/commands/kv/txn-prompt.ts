@@ -3,12 +3,12 @@ import type { RequestOp, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { fetchKeyCompletions } from '../cli/key-choices.ts';
+import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import { type LineCompleter, lineEditor } from '../cli/line-editor.ts';
 import { trimGoWhitespace } from '../cli/words.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
-import { quote } from '../text/quote.ts';
+import { quote } from '../../base/text/quote.ts';
 import { TxnLineError, parseInteractiveCompare, parseInteractiveRequestOp } from './txn-lines.ts';
 
 /** The exit status of a process that Ctrl-C ended. */

@@ -8,12 +8,12 @@ import {
 } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { badArgsError, CommandError, ExitCode, ErrorHint } from '../process/exit.ts';
-import { findCommand, UnknownCommand } from '../cli/find.ts';
+import { findCommand, UnknownCommand } from '../cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
 import { stdin } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../text/go-numbers.ts';
-import { quote, argumentToBytes } from '../text/quote.ts';
+import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/words.ts';
 import { delCommand, parseDelRequest } from './del.ts';
 import { getCommand, parseGetRequest } from './get.ts';

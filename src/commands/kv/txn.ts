@@ -7,8 +7,8 @@ import { outputFlags } from '../cli/output-flags.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { stdin, writeStdout } from '../process/output.ts';
-import { quoteIfUnprintable } from '../text/quote.ts';
-import { reportExtraArgs } from './keys.ts';
+import { quoteIfUnprintable } from '../../base/text/quote.ts';
+import { reportExtraArgs } from './key-range.ts';
 import { readTxn } from './txn-syntax.ts';
 
 /** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */

@@ -7,7 +7,7 @@ import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { timerMsMax } from '../process/signals.ts';
-import { quote, argumentToBytes } from '../text/quote.ts';
+import { quote, argumentToBytes } from '../../base/text/quote.ts';
 
 export const waitCommand: CommandSpec = {
   name: 'wait',

@@ -1,8 +1,8 @@
 /** Parses a `watch` line: the key, the range end, and the command to run for each event. */
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import { quote, argumentToBytes } from '../text/quote.ts';
-import { type KeyRange, prefixRange } from './keys.ts';
+import { quote, argumentToBytes } from '../../base/text/quote.ts';
+import { type KeyRange, prefixRange } from './key-range.ts';
 
 export interface WatchArgs {
   /** Key and range end. */

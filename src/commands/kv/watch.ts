@@ -10,12 +10,12 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
 import { formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { splitByteLines } from '../text/lines.ts';
-import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../text/quote.ts';
+import { splitByteLines } from '../../base/text/lines.ts';
+import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { splitLineIntoWords, trimGoWhitespace } from '../cli/words.ts';
 import type { Printer } from '../printers/printer.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import { formatIsoTime, RevisionInfoFetcher } from './known-times.ts';
+import { formatIsoTime, RevisionInfoFetcher } from './revision-info.ts';
 import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */

@@ -9,7 +9,7 @@ import { exitOnHangup } from '../process/signals.ts';
 import { rpcErrorToCommandError, formatRpcError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { formatPaddedHexId } from '../printers/simple.ts';
-import { quoteIfUnprintable } from '../text/quote.ts';
+import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../text/go-numbers.ts';
 
 /** Maximum number of keys that are named before they are deleted. */

@@ -7,7 +7,7 @@ import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../base/bytes.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
-import { wholeRangePrinter, type OutputFormat, type RangeSink } from './kinds.ts';
+import { wholeRangePrinter, type OutputFormat, type RangeSink } from './response-kinds.ts';
 import { type RowPrinter, createListFormat } from './lists.ts';
 import type { PrintOptions } from './printer.ts';
 import { formatPaddedHexId } from './simple.ts';

@@ -2,7 +2,7 @@
 import type { DeleteRangeResponse, PutResponse, RangeResponse, ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import type { Event, KeyValue } from '../../api/gen/mvccpb.ts';
 import type { DecodedValue } from '../../decode/values.ts';
-import type { OutputFormat } from './kinds.ts';
+import type { OutputFormat } from './response-kinds.ts';
 
 type Show = (value: Uint8Array) => DecodedValue | undefined;
 

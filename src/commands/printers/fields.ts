@@ -11,9 +11,9 @@ import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { quote } from '../text/quote.ts';
+import { quote } from '../../base/text/quote.ts';
 import { formatPaddedHexId, formatUnpaddedHexId } from './simple.ts';
-import type { OutputFormat } from './kinds.ts';
+import type { OutputFormat } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 export function fieldsFormat(options: PrintOptions): OutputFormat {

@@ -7,9 +7,9 @@ import { messageFields, type FieldRow } from '../../api/gen/schema.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { isValidUtf8 } from '../text/quote.ts';
+import { isValidUtf8 } from '../../base/text/quote.ts';
 import { formatUnpaddedHexId } from './simple.ts';
-import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './kinds.ts';
+import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 type Message = Readonly<Record<string, unknown>>;

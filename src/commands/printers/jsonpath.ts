@@ -5,7 +5,7 @@
 import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../../decode/json-text.ts';
 import { badArgsError } from '../process/exit.ts';
-import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './rendering.ts';
+import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './template-format.ts';
 
 type Step =
   | { readonly kind: 'fields'; readonly names: readonly string[] }

@@ -4,7 +4,7 @@ import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import { AlarmType, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
-import type { OutputFormat } from './kinds.ts';
+import type { OutputFormat } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
 import { formatPaddedHexId } from './simple.ts';
 import { createEtcdctlTableFormat } from './table.ts';

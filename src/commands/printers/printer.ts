@@ -4,7 +4,7 @@ import type { KeyValueColumn } from './columns.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { fieldsFormat } from './fields.ts';
 import { jsonFormat } from './json.ts';
-import type { OutputFormat, ResponseKind, ResponsesByKind, RangeSink, ResponsePrinters, RangeMetadata } from './kinds.ts';
+import type { OutputFormat, ResponseKind, ResponsesByKind, RangeSink, ResponsePrinters, RangeMetadata } from './response-kinds.ts';
 import { protobufFormat } from './protobuf.ts';
 import { simpleFormat } from './simple.ts';
 
@@ -48,8 +48,8 @@ const formats: Readonly<Record<string, () => FormatFactory | Promise<FormatFacto
 /** Formats that only tsetcd has; they are refused under etcd's names. */
 const extraFormats: Readonly<Record<string, () => Promise<FormatFactory>>> = {
   csv: async () => (await import('./csv.ts')).csvFormat,
-  grid: async () => (await import('./own-formats.ts')).gridFormat,
-  jsonl: async () => (await import('./own-formats.ts')).jsonLinesFormat,
+  grid: async () => (await import('./extra-formats.ts')).gridFormat,
+  jsonl: async () => (await import('./extra-formats.ts')).jsonLinesFormat,
   yaml: async () => (await import('./yaml.ts')).yamlFormat,
 };
 
@@ -64,12 +64,12 @@ async function addValueDecoding(format: string, table: OutputFormat, { decode, h
 }
 
 async function loadFormat(format: string, { pairColumns }: PrintOptions, own: boolean): Promise<FormatFactory> {
-  if (pairColumns !== undefined && format === 'simple') return (await import('./own-formats.ts')).columnLinesFormat;
+  if (pairColumns !== undefined && format === 'simple') return (await import('./extra-formats.ts')).columnLinesFormat;
   if (pairColumns !== undefined && format !== 'csv' && format !== 'grid')
     throw new CommandError(ExitCode.BadFeature, `${format.replace(/=[^]*/, '')} has no columns: --columns goes with simple, csv and grid`);
   const [, kind, expression] = (own && /^(jsonpath|template|go-template)=([^]*)$/.exec(format)) || [];
   if (kind !== undefined && expression !== undefined) {
-    const { templateOutputFormat } = await import('./rendering.ts');
+    const { templateOutputFormat } = await import('./template-format.ts');
     const rendering =
       kind === 'jsonpath' ? (await import('./jsonpath.ts')).compileJsonPath(expression) : (await import('./template.ts')).compileGoTemplate(expression);
     return (its) => templateOutputFormat(its, rendering);

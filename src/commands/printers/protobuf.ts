@@ -3,7 +3,7 @@ import * as pb from '../../api/gen/etcdserverpb.ts';
 import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout, writeStdout } from '../process/output.ts';
-import type { OutputFormat, ResponseWithMessage } from './kinds.ts';
+import type { OutputFormat, ResponseWithMessage } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 /** For some answers, etcd's client can encode only the header, so only that is printed. */

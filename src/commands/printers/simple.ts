@@ -12,10 +12,10 @@ import { Permission_Type as PermissionType, type Permission } from '../../api/ge
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes, isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
 import { BufferedStdout, writeStdout } from '../process/output.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { escapeBytesForTerminal, bytesToArgument, formatHexEscapes, argumentToBytes } from '../text/quote.ts';
-import type { OutputFormat } from './kinds.ts';
+import { escapeBytesForTerminal, bytesToArgument, formatHexEscapes, argumentToBytes } from '../../base/text/quote.ts';
+import type { OutputFormat } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 const newline = Buffer.from('\n');

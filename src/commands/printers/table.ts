@@ -1,8 +1,8 @@
 /** `-w table`, for the four lists that etcdctl prints as tables. */
 import { formatDuration } from '../../base/duration.ts';
-import { renderBoxTable, renderFittedBoxTable } from './box.ts';
+import { renderBoxTable, renderFittedBoxTable } from './box-table.ts';
 import { formatUnpaddedHexId, endpointStatusCells } from './simple.ts';
-import type { OutputFormat } from './kinds.ts';
+import type { OutputFormat } from './response-kinds.ts';
 import type { PrintOptions } from './printer.ts';
 
 export const endpointStatusHeader = [

@@ -6,7 +6,7 @@
 import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../../decode/json-text.ts';
 import { badArgsError } from '../process/exit.ts';
-import type { OutputTemplate } from './rendering.ts';
+import type { OutputTemplate } from './template-format.ts';
 import { isTemplateTruthy, formatTemplateValue, templateError, templateFunctions, type TemplateValue } from './template-functions.ts';
 
 interface Operand {

@@ -2,7 +2,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { CommandError, ExitCode } from './exit.ts';
 import { byteExactCommand } from './raw-arguments.ts';
-import { quote } from '../text/quote.ts';
+import { quote } from '../../base/text/quote.ts';
 
 /** Go's names of signals, which etcdctl prints. */
 const goSignalNames: Readonly<Partial<Record<NodeJS.Signals, string>>> = {

@@ -7,10 +7,10 @@
  */
 import { read, readSync, write, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { detectUtf16Bom } from '../../base/file-text.ts';
-import { escapeBytesForTerminal, bytesToArgument } from '../text/quote.ts';
+import { detectUtf16Bom } from '../../base/text/file-text.ts';
+import { escapeBytesForTerminal, bytesToArgument } from '../../base/text/quote.ts';
 import { CommandError, ExitCode } from './exit.ts';
-import { formatIoError } from './io-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */

@@ -1,6 +1,6 @@
 /** Shows long tables in a pager, if standard output is a terminal. */
 import { isatty } from 'node:tty';
-import { escapeTextForTerminal } from '../text/quote.ts';
+import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { writeStdout } from './output.ts';
 
 export interface PagerOptions {

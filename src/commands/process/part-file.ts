@@ -3,7 +3,7 @@
  * renamed.
  */
 import { closeSync, fstatSync, fsyncSync, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
-import { resolveAtomicWriteTarget } from './whole-file.ts';
+import { resolveAtomicWriteTarget } from './atomic-write-target.ts';
 
 /** Another process began to write the same file; that process may still complete it. */
 export class ConcurrentFileWriteError extends Error {}

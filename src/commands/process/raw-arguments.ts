@@ -3,7 +3,7 @@
  * converts them to UTF-8 and loses invalid bytes. Here, these become lone surrogates (`toBytes`).
  */
 import { readFileSync } from 'node:fs';
-import { bytesToArgument } from '../text/quote.ts';
+import { bytesToArgument } from '../../base/text/quote.ts';
 
 /** The arguments. Any with a replacement character is read again from the kernel, if possible. */
 export function readRawArguments(argv: readonly string[]): readonly string[] {

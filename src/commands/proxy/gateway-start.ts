@@ -1,5 +1,5 @@
 /** `gateway start`: creates a gateway from the flags. */
-import { createLog, openLogSink } from '../../host/log.ts';
+import { createLog, openLogSink } from '../../host/log/log.ts';
 import { onStopSignal } from '../../host/process.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { RealRandom } from '../../host/real-random.ts';

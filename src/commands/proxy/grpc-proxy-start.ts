@@ -6,14 +6,14 @@ import { hostname } from 'node:os';
 import type { Log } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
 import { type ClientOptions, type Policy, balancerPolicies } from '../../client/options.ts';
-import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log.ts';
+import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log/log.ts';
 import { onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
-import { processMetricReaders } from '../../host/process-figures.ts';
+import { processMetricReaders } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
-import type { TlsFiles } from '../../host/tls-files.ts';
+import type { TlsFiles } from '../../host/tls/tls-files.ts';
 import { toOpenSslCipherList, parseTlsVersion } from '../../server/config/tls.ts';
 import { parseListenAddress } from '../../server/http/addresses.ts';
-import { createPprofHandler } from '../../server/http/profiles.ts';
+import { createPprofHandler } from '../../server/http/pprof.ts';
 import { GrpcProxy } from '../../server/proxy/grpc-proxy.ts';
 import { createGrpcCallLogger } from '../../server/proxy/call-log.ts';
 import { createProxyHttpHandler, type ProxyRoutesOptions } from '../../server/proxy/http.ts';
@@ -219,10 +219,10 @@ async function listenerTls(flags: ParsedFlags, log: Log): Promise<TlsFiles | und
   const trustedCaFile = flags.string('trusted-ca-file');
   const made = certFile === '' && keyFile === '' && trustedCaFile === '' && flags.bool('auto-tls');
   if (certFile === '' && keyFile === '' && trustedCaFile === '' && !made) return undefined;
-  const { TlsFiles } = await import('../../host/tls-files.ts');
+  const { TlsFiles } = await import('../../host/tls/tls-files.ts');
   try {
     if (made) {
-      const { ensureSelfSignedCert } = await import('../../host/self-signed.ts');
+      const { ensureSelfSignedCert } = await import('../../host/tls/self-signed.ts');
       const directory = `${flags.string('data-dir')}/fixtures/proxy`;
       ({ certFile, keyFile } = await ensureSelfSignedCert(
         directory,

@@ -8,7 +8,7 @@ import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { loadClientTls } from '../cli/client-options.ts';
 import { readPasswordFile } from '../cli/login.ts';
 import { CommandError } from '../process/exit.ts';
-import { JoinError } from './join-error.ts';
+import { JoinError } from '../../ops/join/join-error.ts';
 
 const connectMs = 3000;
 

@@ -1,8 +1,8 @@
 /** The process of a member: `tsetcd server`, or the program called as `etcd`. */
 import { conserveAddressSpace } from '../../host/address-space.ts';
-import { openAuditFile } from '../../host/audit-file.ts';
-import { decodeTextFile } from '../../base/file-text.ts';
-import { errnoText } from '../../base/errno-text.ts';
+import { openAuditFile } from '../../host/log/audit-file.ts';
+import { decodeTextFile } from '../../base/text/file-text.ts';
+import { errnoText } from '../../base/text/errno-text.ts';
 import { readFileSync, writeSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { basename } from 'node:path';
@@ -12,18 +12,18 @@ import type { LogFields, LogRotation } from '../../base/log.ts';
 import { DiskError } from '../../base/disk.ts';
 import { setFailpoints } from '../../base/failpoint.ts';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
-import { createLog, type HostLog, openLogSink, type LogLevel, type LogSink } from '../../host/log.ts';
-import { deferV8Optimisation } from '../../host/compiler.ts';
+import { createLog, type HostLog, openLogSink, type LogLevel, type LogSink } from '../../host/log/log.ts';
+import { deferV8Optimisation } from '../../host/v8-optimizer.ts';
 import { collectGarbageWhenIdle, limitHeapGrowth, realHeapControl } from '../../host/heap.ts';
 import { limitMallocRetention } from '../../host/malloc.ts';
 import { ExitCode, flushLogAndExit, disableDebuggerSignal, onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
-import { processMetricReaders } from '../../host/process-figures.ts';
+import { processMetricReaders } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
-import { RealDisk } from '../../host/real-disk.ts';
+import { RealDisk } from '../../host/disk/real-disk.ts';
 import { RealRandom } from '../../host/real-random.ts';
-import { startRuntimeMetrics } from '../../host/runtime-figures.ts';
-import { TlsFilesError } from '../../host/tls-files-error.ts';
+import { startRuntimeMetrics } from '../../host/runtime-metrics.ts';
+import { TlsFilesError } from '../../host/tls/tls-files-error.ts';
 import { createIndexBuilder, createStoreBuilder } from '../../host/store-builder.ts';
 import { parseAuthTokenOptions, AuthTokenOptionsError } from '../../server/auth/token-options.ts';
 import { BootstrapError, isDataDirInitialized } from '../../server/bootstrap/bootstrap.ts';
@@ -37,13 +37,13 @@ import { type RawServerOptions, readServerOptions } from '../../server/config/op
 import { serverHelpText, serverUsageText, serverVersionText } from '../../server/config/usage.ts';
 import { DataInconsistencyError } from '../../server/maintenance/corruption.ts';
 import { MemberRemovedError, type RunningServer, type ServerOptions, startServer } from '../../server/server.ts';
-import { createTokenProvider } from '../../server/auth/make-tokens.ts';
+import { createTokenProvider } from '../../server/auth/create-token-provider.ts';
 import { BackendFormatError } from '../../store/revlog/log-backend.ts';
 import { WalError } from '../../server/wal/errors.ts';
 import { formatHeaderTraceLine, setHeaderTrace, wantsHeaderTrace } from '../../wire/header-trace.ts';
 import { extendSystemdStartTimeout, formatListenError, notifySystemdReady, addressInUseMessage } from '../process/daemon.ts';
-import { escapeTextForTerminal } from '../text/quote.ts';
-import { JoinError } from './join-error.ts';
+import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import { JoinError } from '../../ops/join/join-error.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
 
 /**
@@ -125,7 +125,7 @@ export async function runServer(program: string, argv: readonly string[], env: N
     running = started;
     const { join } = server;
     if (join !== undefined) {
-      const [{ requestPromotionToVoter }, { fetchMemberParticipation }] = await Promise.all([import('./join.ts'), import('./missing-link.ts')]);
+      const [{ requestPromotionToVoter }, { fetchMemberParticipation }] = await Promise.all([import('../../ops/join/join.ts'), import('../../ops/join/voter-connectivity.ts')]);
       requestPromotionToVoter(started, log, {
         present: () => fetchMemberParticipation({ config: { ...server, join }, env }),
         advertised: server.initialAdvertisePeerUrls,
@@ -256,11 +256,11 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
   const initialized = isDataDirInitialized(disk, paths);
   const { join } = config;
   if (join !== undefined) {
-    const { joinCluster, fetchCurrentMembership } = await import('./join.ts');
+    const { joinCluster, fetchCurrentMembership } = await import('../../ops/join/join.ts');
     return (initialized ? fetchCurrentMembership : joinCluster)({ config: { ...config, join }, log, env });
   }
   if (config.discovery === undefined || initialized) return config;
-  const [{ discoverCluster }, { discoveryClientOptions }] = await Promise.all([import('./discovery.ts'), import('./discovery-client.ts')]);
+  const [{ discoverCluster }, { discoveryClientOptions }] = await Promise.all([import('../../ops/join/discovery.ts'), import('./discovery-client.ts')]);
   return discoverCluster(config, log, discoveryClientOptions);
 }
 
@@ -314,7 +314,7 @@ async function configure(program: string, words: readonly string[], env: NodeJS.
     sinks: [isReadable ? createTextLogSink(openLogSink('default')) : openLogSink('default')],
   });
   const usesFile = (env.ETCD_CONFIG_FILE ?? '') !== '' || argv.some((a) => /^--?config-file(=|$)/.test(a));
-  const yaml = usesFile ? await import('../../server/config/yaml-text.ts') : undefined;
+  const yaml = usesFile ? await import('../../server/config/config-yaml.ts') : undefined;
   let options: RawServerOptions;
   try {
     options = readServerOptions({
@@ -366,7 +366,7 @@ async function configure(program: string, words: readonly string[], env: NodeJS.
 /** For a member that joins a cluster, the local address that it uses to reach the cluster. */
 async function localAddressForJoin({ values }: RawServerOptions): Promise<string | undefined> {
   const hosts = (values.get('join') as readonly string[]).flatMap((host) => parseJoinAddress(host) ?? []);
-  return hosts.length === 0 ? undefined : (await import('../../host/address-towards.ts')).findOutboundAddress(hosts);
+  return hosts.length === 0 ? undefined : (await import('../../host/outbound-address.ts')).findOutboundAddress(hosts);
 }
 
 /**

@@ -3,7 +3,7 @@
  * depend on the error texts.
  */
 import { parseDurationOrError } from '../../base/duration.ts';
-import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../base/strconv.ts';
+import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../base/text/strconv.ts';
 
 const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;

@@ -7,9 +7,9 @@ import { writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
-import { prefixRange } from '../kv/keys.ts';
-import { quote, argumentToBytes } from '../text/quote.ts';
-import { runWriteLoad, type WriteLoadResult } from './load.ts';
+import { prefixRange } from '../kv/key-range.ts';
+import { quote, argumentToBytes } from '../../base/text/quote.ts';
+import { runWriteLoad, type WriteLoadResult } from './write-load.ts';
 
 type Size = 's' | 'm' | 'l' | 'xl';
 const sizes: Readonly<Record<string, Size>> = { s: 's', small: 's', m: 'm', medium: 'm', l: 'l', large: 'l', xl: 'xl', xLarge: 'xl' };

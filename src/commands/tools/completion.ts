@@ -116,7 +116,7 @@ export const completeWordCommand: CommandSpec = {
   hidden: true,
   rawArgs: true,
   async run(inv) {
-    const { findCompletions } = await import('./candidates.ts');
+    const { findCompletions } = await import('./completion-candidates.ts');
     const list = await findCompletions(inv.program, inv.args);
     writeStdout(list.map((c) => `${c.value}\t${c.about}\n`).join(''));
   },

@@ -1,4 +1,4 @@
-import { findSubcommand } from '../cli/find.ts';
+import { findSubcommand } from '../cli/find-command.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandPath, CommandSpec } from '../cli/spec.ts';
 

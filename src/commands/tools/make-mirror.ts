@@ -13,9 +13,9 @@ import { writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { type KeyRange, prefixRange } from '../kv/keys.ts';
-import { quote, argumentToBytes } from '../text/quote.ts';
-import { pluralizeCount } from '../cli/words.ts';
+import { type KeyRange, prefixRange } from '../kv/key-range.ts';
+import { quote, argumentToBytes } from '../../base/text/quote.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
 
 /** Keys per read during the initial copy. */
 const pageKeys = 1000;

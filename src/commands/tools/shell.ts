@@ -6,7 +6,7 @@ import { runCommandTree } from '../cli/run.ts';
 import { removeSignalHandlers } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/words.ts';
-import { findCompletions } from './candidates.ts';
+import { findCompletions } from './completion-candidates.ts';
 
 /** Removes the program's name from a command that was pasted from a manual or a script. */
 const withoutProgram = (words: readonly string[]): readonly string[] =>

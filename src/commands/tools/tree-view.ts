@@ -1,8 +1,8 @@
 import { badArgsError } from '../process/exit.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { prefixRange } from '../kv/keys.ts';
+import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
-import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../text/quote.ts';
+import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 
 interface Node {
   readonly children: Map<string, Node>;

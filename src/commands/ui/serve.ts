@@ -12,7 +12,7 @@ import { WebConsole } from '../../console/console.ts';
 import { NetworkClusterAccess } from '../../console/network-access.ts';
 import page from '../../console/page.html';
 import { RealClock } from '../../host/real-clock.ts';
-import { TlsFiles } from '../../host/tls-files.ts';
+import { TlsFiles } from '../../host/tls/tls-files.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { defaultWireLimits } from '../../wire/limits.ts';

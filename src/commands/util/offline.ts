@@ -1,11 +1,11 @@
 /** The offline tools and everything they need, loaded only when one of them runs. */
 import { conserveAddressSpace } from '../../host/address-space.ts';
-import { FileOwner } from '../../host/file-owner.ts';
-import { createLog, openLogSink, type LogSink } from '../../host/log.ts';
+import { FileOwner } from '../../host/disk/file-owner.ts';
+import { createLog, openLogSink, type LogSink } from '../../host/log/log.ts';
 import { RealClock } from '../../host/real-clock.ts';
-import { RealDisk } from '../../host/real-disk.ts';
+import { RealDisk } from '../../host/disk/real-disk.ts';
 import { createHostResolver } from '../../server/peer/resolve-host.ts';
-import type { OfflineToolProgress, OfflineToolContext } from '../../server/offline/tool.ts';
+import type { OfflineToolProgress, OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { escapesControlChars, writeStderr } from '../process/output.ts';
 
 /**
@@ -42,8 +42,8 @@ export { checkSnapshotRestorable } from '../../server/offline/check-snapshot.ts'
 export { defragDataDir } from '../../server/offline/defrag.ts';
 export { OfflineToolError } from '../../server/offline/errors.ts';
 export { computeOfflineHashKv } from '../../server/offline/hash-kv.ts';
-export { defaultRescueCopyPath, measureRescueCopySpace, type RescueCopySpace } from '../../server/offline/kept-copy.ts';
-export { migrateFromEtcd, migrateToEtcd } from '../../server/offline/move.ts';
+export { defaultRescueCopyPath, measureRescueCopySpace, type RescueCopySpace } from '../../server/offline/rescue-copy.ts';
+export { migrateFromEtcd, migrateToEtcd } from '../../server/offline/migrate-data-dir.ts';
 export { checkRestorePreconditions, restoreSnapshot } from '../../server/offline/restore.ts';
 export { SkippedCorruptionReporter } from '../../server/offline/salvage.ts';
 export { readSnapshotStatus } from '../../server/offline/snapshot-status.ts';

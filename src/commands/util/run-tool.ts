@@ -5,7 +5,7 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import type * as offlineTools from './offline.ts';
-import type { OfflineToolContext } from '../../server/offline/tool.ts';
+import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 
 type Offline = typeof offlineTools;
 
@@ -71,7 +71,7 @@ export async function printOfflineToolResult(inv: CommandInvocation, finding: Of
     case 'fields':
       return writeStdout(finding.fields.map(([name, value]) => `"${name}" : ${value}\n`).join(''));
     case 'table': {
-      const { renderBoxTable } = await import('../printers/box.ts');
+      const { renderBoxTable } = await import('../printers/box-table.ts');
       return writeStdout(renderBoxTable(finding.header, [finding.simple]));
     }
     case 'protobuf':

@@ -3,7 +3,7 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './run-tool.ts';
 
 const status: CommandSpec = {

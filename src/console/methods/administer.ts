@@ -6,7 +6,7 @@ import { etcdErrorName } from '../../client/errors.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, parseWireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
-import { type ConsoleRequest, requireStringField } from './question.ts';
+import { type ConsoleRequest, requireStringField } from './request.ts';
 import { permissionTypeNames } from './users.ts';
 
 const callOptions = { timeoutMs: clusterCallTimeoutMs };

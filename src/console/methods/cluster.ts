@@ -6,12 +6,12 @@ import type { Clock } from '../../base/clock.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { Client } from '../../client/client.ts';
-import { diagnoseClusterHealth } from '../../client/cluster-health.ts';
-import type { MemberPresence } from '../../client/presence.ts';
-import { checkCluster } from '../../client/who-is-there.ts';
+import { diagnoseClusterHealth } from '../../client/health/cluster-health.ts';
+import type { MemberPresence } from '../../client/health/presence.ts';
+import { checkCluster } from '../../client/health/cluster-check.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
-import { mapWithConcurrency, type ConsoleRequest } from './question.ts';
+import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
 
 /** A healthy member answers at once. Longest wait for a status, ms. */
 const statusMs = 2_000;

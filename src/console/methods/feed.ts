@@ -6,12 +6,12 @@ import type { Event } from '../../api/gen/mvccpb.ts';
 import type { Watcher } from '../../client/watch.ts';
 import { effectiveUserName } from '../access.ts';
 import { mergeOverlappingRanges, idToHex, parseWireRange, type WireRange } from '../bytes.ts';
-import { createFocusFilter, FeedChangeBuffer } from '../gathered.ts';
+import { createFocusFilter, FeedChangeBuffer } from '../change-buffer.ts';
 import type { FeedMessage, RunningBatch, ClusterProblem } from '../protocol.ts';
-import { isStoreReplaced, createStoreIdentityProof } from '../reached-cluster.ts';
+import { isStoreReplaced, createStoreIdentityProof } from '../cluster-identity.ts';
 import { readRangeWithStaleFallback } from '../reads.ts';
-import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './question.ts';
-import { detectClusterProblem } from './trouble.ts';
+import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
+import { detectClusterProblem } from './cluster-health.ts';
 
 /**
  * Changes are collected for this long, ms. Then one line contains up to `changesMax` of them, and

@@ -1,9 +1,9 @@
-import { readKeyHistory } from '../../client/key-history.ts';
-import { fetchRevisionTimesAndUsers } from '../../client/written.ts';
+import { readKeyHistory } from '../../bulk/key-history.ts';
+import { fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
 import { clusterCallTimeoutMs } from '../access.ts';
 import { parseJsonBytes, idToHex, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, KeyHistoryVersion } from '../protocol.ts';
-import type { ConsoleRequest } from './question.ts';
+import type { ConsoleRequest } from './request.ts';
 
 /** Versions in an answer: the newest ones. */
 const versionsMax = 500;

@@ -7,8 +7,8 @@ import { BadRequest, parseJsonBytes, parseHexIdField, toJsonKeyValue } from '../
 import { readRangeWithStaleFallback } from '../reads.ts';
 import { detectValueKind } from '../values.ts';
 import type { ConsoleResponse } from '../protocol.ts';
-import { requireUintField, type ConsoleRequest } from './question.ts';
-import { failFastWithoutLeader } from './trouble.ts';
+import { requireUintField, type ConsoleRequest } from './request.ts';
+import { failFastWithoutLeader } from './cluster-health.ts';
 
 export async function handleGetKey({ access, ask, signal }: ConsoleRequest<'key'>): Promise<ConsoleResponse<'key'>> {
   const name = parseJsonBytes(ask.key, 'the key');

@@ -6,8 +6,8 @@ import { compareBytes, equalBytes, bytesToLatin1, utf8Text } from '../../base/by
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
-import { mapWithConcurrency, requireArrayField, type ConsoleRequest } from './question.ts';
-import { failFastWithoutLeader } from './trouble.ts';
+import { mapWithConcurrency, requireArrayField, type ConsoleRequest } from './request.ts';
+import { failFastWithoutLeader } from './cluster-health.ts';
 
 const pageSize = 100;
 const atOnce = 16;

@@ -12,7 +12,7 @@ import type { ConsoleResponse } from '../protocol.ts';
 import { formatNewMemberFlags } from '../start-flags.ts';
 import { fetchMemberList, connectToMember } from './cluster.ts';
 import { revokeLeaseIfUnchanged } from './leases.ts';
-import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './question.ts';
+import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
 
 /**
  * Longest wait for slow operations, ms: a defragmentation, or a compaction until the space is free.

@@ -2,10 +2,10 @@
 import { isUnboundedRangeEnd, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
-import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/glob.ts';
+import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
 import type { KeyMetadata, SearchQuery } from '../protocol.ts';
 import { readRangePages } from '../reads.ts';
-import { requireArrayField, type ConsoleRequest, requireStringField } from './question.ts';
+import { requireArrayField, type ConsoleRequest, requireStringField } from './request.ts';
 
 /** Finds of one search. Nobody reads more. */
 const matchesMax = 1_000;

@@ -2,7 +2,7 @@
 import { parseJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse } from '../protocol.ts';
 import { decodeValueToJson as renderValue, listSchemaMessageTypes } from '../values.ts';
-import { type ConsoleRequest, requireStringField } from './question.ts';
+import { type ConsoleRequest, requireStringField } from './request.ts';
 
 export async function handleDecodeValue({ ask }: ConsoleRequest<'render'>): Promise<ConsoleResponse<'render'>> {
   const value = parseJsonBytes(ask.value, 'the value');

@@ -3,21 +3,21 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, CurrentUserInfo } from '../protocol.ts';
 import { RecentChangeLog } from './change-log.ts';
-import { ClusterView } from './cluster-view.tsx';
+import { ClusterView } from './views/cluster-view.tsx';
 import { ChangeFeedClient, type ChangeFeedProblem } from './feed.ts';
-import { KeysView } from './keys-view.tsx';
-import { LeasesView } from './leases-view.tsx';
-import { LiveChangesView } from './live-view.tsx';
-import { LoginPage, LoginForm } from './login.tsx';
-import { Dialog, Notice, useShortcuts } from './parts.tsx';
-import { usePageRoute, type ViewName, viewNames } from './place.ts';
-import { prefetchedResponse, callConsoleApi, clearPrefetchedRequests, logout, onPermissionsChange, ConsoleRequestError, consumeTokenFromUrl } from './server.ts';
+import { KeysView } from './views/keys-view.tsx';
+import { LeasesView } from './views/leases-view.tsx';
+import { LiveChangesView } from './views/live-view.tsx';
+import { LoginPage, LoginForm } from './views/login.tsx';
+import { Dialog, Notice, useShortcuts } from './components.tsx';
+import { usePageRoute, type ViewName, viewNames } from './route.ts';
+import { prefetchedResponse, callConsoleApi, clearPrefetchedRequests, logout, onPermissionsChange, ConsoleRequestError, consumeTokenFromUrl } from './api-client.ts';
 import { differsFromCurrentCluster, setCurrentClusterId, setCurrentUser, onSessionExpired, shareTokenWithTabs, tokenChangedEvent } from './session.ts';
-import { clearRevisionTimes } from './seen-times.ts';
+import { clearRevisionTimes } from './revision-times.ts';
 import { t } from './texts.ts';
 import { toggleTheme } from './theme.ts';
-import { useUndoBars } from './undo-bar.tsx';
-import { UsersView } from './users-view.tsx';
+import { useUndoBars } from './batch/undo-bar.tsx';
+import { UsersView } from './views/users-view.tsx';
 
 /**
  * The visitor's rights are checked again after this time, ms, while they are unknown or allow

@@ -11,7 +11,7 @@ import { highlightSelectionMatches, search, searchKeymap } from '@codemirror/sea
 import { Compartment, EditorSelection, EditorState, type Extension } from '@codemirror/state';
 import { EditorView, highlightActiveLine, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
-import type { TextLanguage } from './forms.ts';
+import type { TextLanguage } from './value/value-layout.ts';
 
 export interface TextEditorOptions {
   readonly parent: ShadowRoot;

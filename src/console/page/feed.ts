@@ -1,7 +1,7 @@
 /** The single watch of the page. It passes changes to every view that listens. */
 import type { FeedMessage, FeedFocus, AccessRange, ClusterProblem } from '../protocol.ts';
-import { clearRevisionTimes, recordRevisionTime } from './seen-times.ts';
-import { streamChangeFeed, ConsoleRequestError } from './server.ts';
+import { clearRevisionTimes, recordRevisionTime } from './revision-times.ts';
+import { streamChangeFeed, ConsoleRequestError } from './api-client.ts';
 import { isRequestAwaitingLogin, currentStoreProof, setCurrentStoreProof } from './session.ts';
 import { t } from './texts.ts';
 

@@ -28,7 +28,7 @@ import {
   type InternalRaftRequest,
 } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../api/status.ts';
-import { pdqsort } from '../../base/pattern-sort.ts';
+import { pdqsort } from '../../base/pdqsort.ts';
 import { compareBytes, emptyBytes, equalBytes, sortStringsByUtf8, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
@@ -39,7 +39,7 @@ import type { AuthStore } from './auth-store.ts';
 import type { PasswordHasherFailure, PasswordHasher } from './password-hasher.ts';
 import { isValidPermissionRange, UserPermissions } from './permissions.ts';
 import { checkRequestPermissions } from './request-check.ts';
-import type { TokenProvider } from './tokens.ts';
+import type { TokenProvider } from './token-provider.ts';
 
 export const rootUserName = 'root';
 export const rootRoleName = 'root';

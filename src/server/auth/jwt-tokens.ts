@@ -21,7 +21,7 @@ import { Code, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import { AuthTokenOptionsError, type JwtSignMethod } from './token-options.ts';
-import { StatelessTokenProvider } from './tokens.ts';
+import { StatelessTokenProvider } from './token-provider.ts';
 
 export interface JwtProviderOptions {
   readonly clock: Pick<Clock, 'wall'>;

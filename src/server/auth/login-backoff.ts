@@ -21,7 +21,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';
-import { RecentPasswordHints } from './known-passwords.ts';
+import { RecentPasswordHints } from './password-hints.ts';
 import { loginConnectionKey, loginCallerHost, type LoginFailureKeys, loginFailureKeys, type LoginCaller, LoginFailureTracker } from './login-failures.ts';
 
 /** The longest time for which pauses delay an attempt, ms. */

@@ -5,7 +5,7 @@
 import { Permission_Type, type Permission } from '../../api/gen/authpb.ts';
 import { latin1ToBytes, bytesToLatin1 } from '../../base/bytes.ts';
 import { KeyRangeSet, toStoreKeyRange } from '../../store/key-ranges.ts';
-import { PermissionIntervalTree } from './grant-tree.ts';
+import { PermissionIntervalTree } from './permission-interval-tree.ts';
 
 /** Sorts after every key, since keys are latin1 here. */
 const endOfKeys = '\uffff';

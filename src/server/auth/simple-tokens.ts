@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
-import type { TokenProvider } from './tokens.ts';
+import type { TokenProvider } from './token-provider.ts';
 
 const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const prefixLetters = 16;

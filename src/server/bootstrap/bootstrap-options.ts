@@ -13,7 +13,7 @@ import type { WAL } from '../wal/wal.ts';
 import { type WalObserver } from '../wal/wal.ts';
 import { type DataDirPaths } from './data-dir.ts';
 import type { WalReplayResult } from '../wal/replay.ts';
-import type { PeerUrlComparer } from './same-urls.ts';
+import type { PeerUrlComparer } from './url-comparer.ts';
 
 export interface BootstrapOptions {
   readonly config: ServerConfig;

@@ -4,8 +4,8 @@
  * (D-6, F-6, F-12).
  */
 import { BootstrapError, type BootstrapResult, type BootstrapOptions } from './bootstrap-options.ts';
-import { bootstrapNewCluster, computeNewClusterState } from './founding.ts';
-import { joinExistingCluster, findBootstrappedPeers, refuseAlreadyBootstrapped } from './joining.ts';
+import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
+import { joinExistingCluster, findBootstrappedPeers, refuseAlreadyBootstrapped } from './existing-cluster.ts';
 import { bootstrapFromDataDir } from './restart.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import type { Disk } from '../../base/disk.ts';
@@ -14,7 +14,7 @@ import { WAL, type WalOptions } from '../wal/wal.ts';
 import { type DataDirPaths, UnusableDataError } from './data-dir.ts';
 
 export { BootstrapError, type BootstrapResult };
-export { checkInitialCluster } from './founding.ts';
+export { checkInitialCluster } from './new-cluster.ts';
 
 /** Whether the directory belongs to a member that has started before. */
 export function isDataDirInitialized(disk: Disk, paths: DataDirPaths): boolean {

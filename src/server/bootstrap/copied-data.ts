@@ -12,7 +12,7 @@ import { readStoredMembers } from '../membership/conf-state.ts';
 import { computeClusterId as makeClusterId, formatIdAsHex } from '../membership/ids.ts';
 import type { MemberIdentity, RemoteClusterSource } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions } from './bootstrap-options.ts';
-import { otherInitialPeerUrls } from './joining.ts';
+import { otherInitialPeerUrls } from './existing-cluster.ts';
 
 /** How long to wait for an answer, ms: the machines of other members may be off. */
 const probeTimeoutMs = 1000;

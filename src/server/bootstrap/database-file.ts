@@ -23,7 +23,7 @@ import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
 import type { Backend } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
-import { refuseNewerFormat } from '../../store/revlog/open-log.ts';
+import { refuseNewerFormat } from '../../store/revlog/recovery/open-log.ts';
 import { isPartlyRemovedDir, moveDirectory, removeDirectory } from './move-directory.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** Checks whether a member belongs to the initial cluster of its configuration. */
-import type { PeerUrlComparer } from './same-urls.ts';
+import type { PeerUrlComparer } from './url-comparer.ts';
 
 export interface InitialClusterConfig {
   readonly name: string;

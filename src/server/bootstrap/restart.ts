@@ -4,17 +4,17 @@
  */
 import { type BootstrapResult, type BootstrapOptions, emptyLogBootstrapState } from './bootstrap-options.ts';
 import { refuseCopiedDataDir } from './copied-data.ts';
-import { refuseUnsafeForce, refuseOutdatedRescueDir } from './forced.ts';
-import { bootstrapNewCluster, computeNewClusterState } from './founding.ts';
-import { findRejoinableMembers } from './left-unwritten.ts';
-import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers } from './joining.ts';
+import { refuseUnsafeForce, refuseOutdatedRescueDir } from './unsafe-force.ts';
+import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
+import { findRejoinableMembers } from './reversible-force.ts';
+import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers } from './existing-cluster.ts';
 import { compareMinorVersions } from '../../base/version.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { type ConfState, emptyConfState, type Entry, type HardState, type MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { recordForceRemovedMembers } from '../membership/forced-out.ts';
+import { recordForceRemovedMembers } from '../membership/force-removed.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
 import type { Backend } from '../../store/backend.ts';
@@ -22,7 +22,7 @@ import { openWalAtNewestSnapshot, type RecoveredWal } from '../snap/recover.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WalOptions } from '../wal/wal.ts';
 import { UnusableDataError } from './data-dir.ts';
-import { isOnlyVoter, planForceNewCluster } from './sole-member.ts';
+import { isOnlyVoter, planForceNewCluster } from './force-new-cluster.ts';
 
 /** What the member had when it last stopped. */
 interface PersistedState {

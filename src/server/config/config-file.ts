@@ -3,7 +3,7 @@
  */
 import { ConfigError } from './config-error.ts';
 import { type ServerFlagDef, configFileOnlySettings, serverFlagTable } from './flag-table.ts';
-import { clampToSafeInteger } from '../../base/strconv.ts';
+import { clampToSafeInteger } from '../../base/text/strconv.ts';
 import { type ServerFlagValue, parseFlagValue, FlagValueError } from './flag-values.ts';
 
 export interface ConfigFileSource {

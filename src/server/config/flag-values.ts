@@ -1,7 +1,7 @@
 /** Parses and checks the text of flags, variables and config files. */
 import { splitHostPort } from '../../base/host-port.ts';
 import { parseDuration, parseDurationOrError } from '../../base/duration.ts';
-import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../base/strconv.ts';
+import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../base/text/strconv.ts';
 import { featureGates, type ServerFlagDef } from './flag-table.ts';
 
 /**

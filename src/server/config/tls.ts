@@ -2,7 +2,7 @@
  * TLS settings: file names, and cipher suites and versions by Go's names. Does not read the files.
  */
 
-import type { TlsInfo } from '../../base/tls-side.ts';
+import type { TlsInfo } from '../../base/tls-info.ts';
 
 export interface TlsConfig extends TlsInfo {
   readonly skipClientSanVerification: boolean;

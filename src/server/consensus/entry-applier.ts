@@ -16,10 +16,10 @@ import { formatDuration } from '../../base/duration.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { Applier } from '../apply/applier.ts';
-import { isV2Request, skipInternalV2Request } from '../apply/former-request.ts';
+import { isV2Request, skipInternalV2Request } from '../apply/v2-request.ts';
 import type { ApplyResult, ProposalCallback } from '../../api/proposal.ts';
 import { formatRequestForLog } from '../txn/request-text.ts';
-import type { MemberComponentOptions } from './part-options.ts';
+import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, raftRequestFieldNumber, type ProposalTracker, type PendingProposal } from './proposals.ts';
 import type { RaftTraceSpans } from './raft-spans.ts';
 

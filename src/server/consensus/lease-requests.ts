@@ -5,12 +5,12 @@
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
 import { failpointWithCallback } from '../../base/failpoint.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import { keysPerStep } from '../txn/steps.ts';
 import type { LeaseInfo } from './facade.ts';
-import type { MemberComponentOptions } from './part-options.ts';
+import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { ReadyLoop } from './ready-loop.ts';

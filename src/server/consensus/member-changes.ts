@@ -12,7 +12,7 @@ import { computeMemberId as makeMemberId, formatIdAsHex } from '../membership/id
 import { decodeMemberContext, encodeMemberContext } from '../membership/member-json.ts';
 import { checkAddVoter, checkPromoteMember, checkRemoveMember } from '../membership/reconfig-rules.ts';
 import type { MemberChangeCallback } from './facade.ts';
-import type { MemberComponentOptions } from './part-options.ts';
+import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { RequestIdGenerator } from './request-id.ts';
 

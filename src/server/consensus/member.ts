@@ -9,7 +9,7 @@ import { formatDuration } from '../../base/duration.ts';
 import { failpoint, failpointWithCallback } from '../../base/failpoint.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
-import { HandleList } from '../../base/roster.ts';
+import { HandleList } from '../../base/handle-list.ts';
 import type { RaftMachine, RaftStatus, SoftState } from '../../raft/machine.ts';
 import { type Entry, type MemberId, type Message, MessageType, noMemberId, type Snapshot } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
@@ -21,12 +21,12 @@ import type { Lessor } from '../lease/lessor.ts';
 import type { ClusterMembership, ClusterMember } from '../membership/cluster.ts';
 import type { MvccStore } from '../mvcc/types.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { DurableRaftLog, RaftSnapshotFiles } from './durable.ts';
-import { MemberBackgroundTasks } from './duties.ts';
+import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
+import { MemberBackgroundTasks } from './background-tasks.ts';
 import type { LeaseInfo, MemberChangeCallback, MemberFacade } from './facade.ts';
 import { EntryApplier } from './entry-applier.ts';
-import { InitialCampaign } from './first-election.ts';
-import { LeaderTracker } from './leadership.ts';
+import { InitialCampaign } from './initial-campaign.ts';
+import { LeaderTracker } from './leader-tracker.ts';
 import { LeaseRequestRouter } from './lease-requests.ts';
 import { type SingleMemberCorruption, MembershipChanger } from './member-changes.ts';
 import type { PeerReachability, PeerTransport } from './peer-transport.ts';
@@ -594,7 +594,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const publish = (): void =>
       this.duties.publish(() => {
         // Commit at once instead of with the next batch. After a crash, the store tells whether this
-        // member has served, and so which peers it may trust (`first-meeting.ts`).
+        // member has served, and so which peers it may trust (`peer-admission.ts`).
         this.#backend.commit(() => undefined);
         this.#onPublished?.();
         this.duties.monitorVersion();

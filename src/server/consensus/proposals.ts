@@ -5,7 +5,7 @@
 import { writeVarint, writeVarint64 } from '../../base/varint.ts';
 import { InternalRaftRequest, RequestHeader } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../api/status.ts';
-import { IntMap } from '../../base/id-table.ts';
+import { IntMap } from '../../base/int-map.ts';
 import { Queue } from '../../base/queue.ts';
 import { type RaftMachine, type StepResult, StateType } from '../../raft/machine.ts';
 import type { AuthInfo, ApplyResult, ProposalCallback, RaftRequest } from '../../api/proposal.ts';

@@ -31,10 +31,10 @@ import { type Entry, EntryType, type HardState, type MemberId, type Message, Mes
 import { RowRepairPendingError } from '../mvcc/types.ts';
 import type { Backend, BackendView } from '../../store/backend.ts';
 import { ApplyBacklog } from './apply-backlog.ts';
-import type { DurableRaftLog, RaftSnapshotFiles } from './durable.ts';
+import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
 import { CatchUpLogRetention } from './log-retention.ts';
-import { WalCatchUpSender } from './log-sender.ts';
-import { ForwardedProposalQueue } from './peer-proposals.ts';
+import { WalCatchUpSender } from './wal-catch-up-sender.ts';
+import { ForwardedProposalQueue } from './forwarded-proposals.ts';
 import type { PeerTransport, SnapshotTransferSource } from './peer-transport.ts';
 import type { RaftTraceSpans } from './raft-spans.ts';
 

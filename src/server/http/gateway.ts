@@ -16,7 +16,7 @@ import { InProcessChannel, type InProcessCallOptions } from '../../wire/in-proce
 import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
 import { IncompleteJsonError, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
-import { ResponseMemoryBudget, ChunkedJsonResponse } from './json-answer.ts';
+import { ResponseMemoryBudget, ChunkedJsonResponse } from './json-response.ts';
 import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-json.ts';
 
 export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {

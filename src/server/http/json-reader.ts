@@ -2,7 +2,7 @@
  * A JSON parser that keeps what `JSON.parse` loses and the protobuf mapping needs: 64-bit numbers,
  * repeated names, positions, and the end of each value, since a body may contain several.
  */
-import { goEscapes, goQuote } from '../../base/go-escapes.ts';
+import { goEscapes, goQuote } from '../../base/text/go-escapes.ts';
 
 /**
  * Deepest accepted nesting. Nested transactions are limited by --max-txn-ops, and take two levels

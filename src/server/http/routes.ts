@@ -4,7 +4,7 @@ import { errors, type Status } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
 import { type HttpHandler, type HttpRequest, type HttpResponse, percentDecodePath } from '../../wire/http.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
-import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-answers.ts';
+import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
 import { formatVersionResponse } from '../membership/member-json.ts';
 import type { HealthPages } from './health.ts';
 

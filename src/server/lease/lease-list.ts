@@ -5,7 +5,7 @@
  * It uses a merge sort that begins with short runs. Leases that are already in order, such as those
  * granted one after the other with the same TTL, are only copied.
  */
-import type { CooperativeTask } from '../../base/turns.ts';
+import type { CooperativeTask } from '../../base/cooperative-scheduler.ts';
 
 export interface ListedLease {
   /** Increases from lease to lease, in the order of the map. */

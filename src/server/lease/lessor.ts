@@ -12,18 +12,18 @@
  * There may be millions of leases, so no turn touches all of them: they are listed
  * (`lease-list.ts`) and read from a received store in slices. Fields that belong to one leadership
  * have its number (`reign`), and are ignored in the next one. A new leader assigns the ends in
- * slices (`take-over.ts`).
+ * slices (`expiry-scheduler.ts`).
  */
 import { type Status, errors } from '../../api/status.ts';
 import { Lease as LeaseCodec } from '../../api/gen/leasepb.ts';
 import { ProtoReader } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
 import type { Backend } from '../../store/backend.ts';
 import { LeaseHeap, type LeaseHeapItem } from './lease-heap.ts';
 import { SortedLeaseLister } from './lease-list.ts';
-import { LeaseExpiryScheduler } from './take-over.ts';
+import { LeaseExpiryScheduler } from './expiry-scheduler.ts';
 
 /** Seconds; a longer grant is refused. */
 export const leaseTtlMax = 9_000_000_000;

@@ -10,12 +10,12 @@
 import type { Clock } from '../../base/clock.ts';
 import type { RevisionRow, RowScan } from '../../store/backend.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';
-import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
+import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { encodeDeleteEvent, readRowKey, readRowKeyAsLatin1 } from './key-value.ts';
-import { TimeSliceBudget, timeSliceMs } from './slices.ts';
+import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
 import { RowRepairPendingError, rowRepairRetryMs, type WatchEvent } from './types.ts';
 import type { WatchHistorySource, WatchHub } from './watch-hub.ts';
-import { watcherBucketRevisions, UnsyncedWatcherQueue } from './waiting-watchers.ts';
+import { watcherBucketRevisions, UnsyncedWatcherQueue } from './unsynced-watcher-queue.ts';
 import { WatchMatcher } from './watch-matcher.ts';
 import { watchEventBytes, type Watcher } from './watcher.ts';
 

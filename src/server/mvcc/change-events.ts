@@ -1,6 +1,6 @@
 /** The events of one change. They are created for the first watcher and shared by all. */
 import { encodeDeleteEvent } from './key-value.ts';
-import { PendingWatchEvents } from './news.ts';
+import { PendingWatchEvents } from './pending-events.ts';
 import type { WatchEvent } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
 import type { WrittenKeyChange } from './write-txn.ts';

@@ -6,7 +6,7 @@
  * The scheduled mark is durable before the first row is deleted, and the finished mark is set after
  * the last one (rule G-KV-13). After a restart in between, the marks differ, and the compaction
  * runs again for the remaining rows. It reads rows in revision order, and deletes them in the order of
- * keys (`rows-by-key.ts`), except
+ * keys (`compaction-row-sorter.ts`), except
  * - what a reader at the compacted revision sees of each key, and
  * - a tombstone exactly at that revision, since a watch may still start there. Older versions of a
  *   key are deleted before its tombstone, so what is visible at the revision does not change
@@ -28,13 +28,13 @@ import type { Log } from '../../base/log.ts';
 import type { Backend, StoreCorruptError, Revision, RevisionRow, RowScan } from '../../store/backend.ts';
 import { databaseSizeLogFields } from '../../store/logged-defragment.ts';
 import { encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
-import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
+import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { KvHasher } from './hash.ts';
 import { CompactionIndexSweep, indexSweepVersionsPerStep } from './index-sweep.ts';
 import { isKeyCreationRow, readRowKeyAsLatin1 } from './key-value.ts';
-import type { ReadRevisionPins } from './reader-pins.ts';
-import { type CompactionRow, CompactionRowSorter } from './rows-by-key.ts';
-import { TimeSliceBudget, timeSliceMs } from './slices.ts';
+import type { ReadRevisionPins } from './revision-pins.ts';
+import { type CompactionRow, CompactionRowSorter } from './compaction-row-sorter.ts';
+import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
 import { RowRepairPendingError, rowRepairRetryMs, type HashResult, type ReportCorruptRow } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
 

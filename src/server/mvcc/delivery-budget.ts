@@ -1,6 +1,6 @@
 /** Limits the time that one turn spends on notifying watchers. */
 import type { Clock } from '../../base/clock.ts';
-import { timeSliceMs } from './slices.ts';
+import { timeSliceMs } from './time-slices.ts';
 
 /** Events, and deliveries, between two looks at the clock; they take up to 0.5 ms. */
 const eventsPerClockCheck = 1000;

@@ -32,7 +32,7 @@ import { bucketNames } from '../../store/backend.ts';
 import type { Clock } from '../../base/clock.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { readRowKey } from './key-value.ts';
-import { TimeSliceBudget, type TimeSlicedTask } from './slices.ts';
+import { TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
 import type { HashResult, ReportCorruptRow } from './types.ts';
 
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */

@@ -1,13 +1,13 @@
 /** Reads one range at one revision, in as many steps as the caller wants. */
 import { compareBytes } from '../../base/bytes.ts';
 import { mustExist } from '../../base/invariant.ts';
-import { RangeRowCollector } from '../../store/row-gather.ts';
+import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { acquireVersionList, releaseVersionList, versionBatchMax } from '../../store/version-list.ts';
 import type { RangeCountCache } from './count-cache.ts';
 import { readRowKey } from './key-value.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
-import type { TimeSliceBudget } from './slices.ts';
+import type { TimeSliceBudget } from './time-slices.ts';
 
 export interface RangeScanOptions {
   readonly backend: Backend;

@@ -1,6 +1,6 @@
 /** Reads rows from a cursor into an answer, in steps. */
 import type { Backend, VersionCursor } from '../../store/backend.ts';
-import type { RangeRowCollector } from '../../store/row-gather.ts';
+import type { RangeRowCollector } from '../../store/range-row-collector.ts';
 import { acquireVersionList, releaseVersionList } from '../../store/version-list.ts';
 
 /** Number of bytes read between two looks at the clock: well below 1 ms. */

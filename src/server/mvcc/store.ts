@@ -14,13 +14,13 @@ import { type Backend, StoreCorruptError, type KeyRange } from '../../store/back
 import { Compaction, finishedCompactKey, scheduledCompactKey } from './compaction.ts';
 import { RangeCountCache } from './count-cache.ts';
 import { parseRevisionKey, encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
-import { SnapshotExpiredError } from '../../store/revlog/log-scan.ts';
+import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { BackendHashTask, CompactionHashCache, HashKvTask } from './hash.ts';
 import { isEmptyRange, RangeScan } from './range-scan.ts';
 import { ResumableRangeWalk } from './row-walk.ts';
-import { LazyRangeRows } from './unread-rows.ts';
-import { ReadRevisionPins, type RevisionPin } from './reader-pins.ts';
-import { runInTimeSlices, TimeSliceBudget, type TimeSlicedTask } from './slices.ts';
+import { LazyRangeRows } from './lazy-range-rows.ts';
+import { ReadRevisionPins, type RevisionPin } from './revision-pins.ts';
+import { runInTimeSlices, TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
 import {
   RowRepairPendingError,
   CompactedError,

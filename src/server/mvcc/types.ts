@@ -3,9 +3,9 @@ import type { WriteTxn } from './write-txn.ts';
 import type { Watcher } from './watcher.ts';
 import type { WatchHub } from './watch-hub.ts';
 import type { Histogram } from '../../base/metrics.ts';
-import type { RangeRowCollector } from '../../store/row-gather.ts';
+import type { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { ResumableRangeWalk } from './row-walk.ts';
-import type { LazyRangeRows } from './unread-rows.ts';
+import type { LazyRangeRows } from './lazy-range-rows.ts';
 import type { Backend, StoreCorruptError, KeyRange } from '../../store/backend.ts';
 
 export class CompactedError extends Error {

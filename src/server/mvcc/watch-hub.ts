@@ -8,9 +8,9 @@
  * that never reads costs only a limited amount of memory, and no time.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
 import { type Backend, StoreCorruptError } from '../../store/backend.ts';
-import { SyncedWatcherNotifier } from './announcer.ts';
+import { SyncedWatcherNotifier } from './watch-notifier.ts';
 import { UnsyncedWatcherCatchUp } from './catch-up.ts';
 import { WatchDeliveryTimeBudget } from './delivery-budget.ts';
 import { RowRepairPendingError, type MvccStats, type ReportCorruptRow, type WatchDelivery, type WatchEvent } from './types.ts';

@@ -3,7 +3,7 @@
  * ranges.
  */
 import { IntervalTree, type KeyInterval } from './interval-tree.ts';
-import { ShardedKeyMap } from './key-map.ts';
+import { ShardedKeyMap } from './sharded-key-map.ts';
 
 export interface WatchedKeyRange extends KeyInterval {
   /** Whether the item watches only the key `keyText`; `endText` is then ignored. */

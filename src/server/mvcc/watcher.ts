@@ -9,7 +9,7 @@
  */
 import { bytesToLatin1 } from '../../base/bytes.ts';
 import type { WatcherCatchUpPass } from './catch-up.ts';
-import type { PendingWatchEvents } from './news.ts';
+import type { PendingWatchEvents } from './pending-events.ts';
 import type { WatchDelivery, WatchEvent, WatchOptions } from './types.ts';
 import type { WatchedKeyRange } from './watch-matcher.ts';
 import type { WatchStream } from './watch-stream.ts';

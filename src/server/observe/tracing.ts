@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts';
 import type { CallTracer } from '../../base/trace.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import type { TracingConfig } from '../config/config.ts';
-import { OtlpSpanExporter } from './span-export.ts';
+import { OtlpSpanExporter } from './span-exporter.ts';
 import { Tracer } from './tracer.ts';
 
 /** How long to wait for a connection to the collector, ms; shorter than the timeout of a call. */

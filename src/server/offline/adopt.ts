@@ -9,8 +9,8 @@ import { installConvertedStore, setAsideCorruptDatabase } from '../bootstrap/dat
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 import { OfflineToolError } from './errors.ts';
 import { lockWal } from './member-dir.ts';
-import { buildStoreFromEtcdDb, readRaftState } from './move.ts';
-import type { OfflineToolContext } from './tool.ts';
+import { buildStoreFromEtcdDb, readRaftState } from './migrate-data-dir.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 /** The caller holds the directory's lock. @throws DataDirLockedError, DataRefused, DiskError */
 export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {

@@ -9,7 +9,7 @@ import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
 import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
-import type { OfflineToolContext } from './tool.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 export interface SnapshotCheckResult {
   /** Revision of the newest row; 0 if there are no rows. */

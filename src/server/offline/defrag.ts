@@ -6,7 +6,7 @@ import { BoltStore } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
 import { toOfflineToolError, formatDiskError, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
-import type { OfflineToolContext } from './tool.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 import { writeStoreAsBoltFile } from './write-bolt.ts';
 
 export interface OfflineDefragResult {

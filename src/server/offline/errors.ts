@@ -1,5 +1,5 @@
 /** Errors of the offline tools, with etcdutl's messages and exit codes. */
-import { errnoText } from '../../base/errno-text.ts';
+import { errnoText } from '../../base/text/errno-text.ts';
 import { DiskError } from '../../base/disk.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';

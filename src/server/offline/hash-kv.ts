@@ -3,13 +3,13 @@
  * running member.
  */
 import { utf8Text } from '../../base/bytes.ts';
-import { isNewestRowAt, indexNewestRowsAt } from './newest.ts';
+import { isNewestRowAt, indexNewestRowsAt } from './newest-rows.ts';
 import { KvHasher } from '../mvcc/hash.ts';
 import type { HashResult } from '../mvcc/types.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openReadOnlyStore, type ReadOnlyStore } from './store.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool.ts';
+import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
 
 /** Rows handled between two turns of the event loop. */
 const rowsPerTurn = 10_000;

@@ -6,7 +6,7 @@ import { resolveDataDirPaths, type DataDirPaths, detectIncompleteDataDir } from 
 import { listWalSegments } from '../wal/replay.ts';
 import { OfflineToolError } from './errors.ts';
 import { acquireDataDirLock, lockUnlessReadOnly } from './store.ts';
-import type { OfflineToolContext } from './tool.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 export interface LockedMemberDir {
   readonly paths: DataDirPaths;

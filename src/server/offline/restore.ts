@@ -16,7 +16,7 @@ import type { DiskError } from '../../base/disk.ts';
 import { type ConfState, ConfChangeType, type Entry, EntryType, type HardState, type MemberId } from '../../raft/types.ts';
 import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { findInitialClusterProblem } from '../bootstrap/initial-cluster.ts';
-import { PeerUrlComparer } from '../bootstrap/same-urls.ts';
+import { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { parseUrlListFlag, FlagValueError } from '../config/flag-values.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
 import { computeClusterId as makeClusterId, formatIdAsHex, computeMemberId as makeMemberId } from '../membership/ids.ts';
@@ -37,7 +37,7 @@ import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './erro
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
 import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
 import { openReadOnlyStore } from './store.ts';
-import type { OfflineToolContext } from './tool.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 export interface SnapshotRestoreOptions {
   /** The snapshot; without a check of the digest, also a database file or a store. */

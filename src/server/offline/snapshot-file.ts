@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import type { DiskFile } from '../../base/disk.ts';
 import { OfflineToolError } from './errors.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool.ts';
+import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
 
 export const snapshotDigestBytes = 32;
 const sectorBytes = 512;

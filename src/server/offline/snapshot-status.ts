@@ -6,7 +6,7 @@ import { hashRow } from '../mvcc/hash.ts';
 import { withOfflineToolErrors } from './errors.ts';
 import { PerKeyNumberArray, KeyInternTable } from './key-table.ts';
 import { openReadOnlyStore } from './store.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool.ts';
+import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
 
 export interface SnapshotStatus {
   /** CRC-32C over bucket names, keys and values. */

@@ -11,7 +11,7 @@ import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backe
 import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
 import { readStorageVersion } from './snapshot-status.ts';
-import type { OfflineToolContext } from './tool.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 import { writeStoreAsBoltFile } from './write-bolt.ts';
 
 export interface MinorVersion {

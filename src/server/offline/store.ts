@@ -5,11 +5,11 @@ import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
-import { maskCorruptRows, openStoreMaskingCorruption } from './cover-damage.ts';
+import { maskCorruptRows, openStoreMaskingCorruption } from './mask-corruption.ts';
 import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
 import { refuseNonSnapshotBackup } from './snapshot-file.ts';
-import type { OfflineToolContext } from './tool.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 export interface ReadOnlyStore extends StoreContent {
   readonly path: string;

@@ -3,7 +3,7 @@
  * the data of that member was not replaced.
  *
  * It has the same id as before, and usually the longer log, so it would win the next election, and raft
- * would mix both histories. A tsetcd finds that out itself (`first-meeting.ts`), an etcd does not.
+ * would mix both histories. A tsetcd finds that out itself (`peer-admission.ts`), an etcd does not.
  *
  * Such a member says that it has served, while most voters here know that it never did. In one cluster
  * that cannot be, since a majority has the entry by which it published itself. If those voters have not
@@ -15,7 +15,7 @@
  */
 import { type MemberId, MessageType } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import { type PeerAdmissionOptions, hasMemberEverServed, type PeerAdmissionRule } from './first-meeting.ts';
+import { type PeerAdmissionOptions, hasMemberEverServed, type PeerAdmissionRule } from './peer-admission.ts';
 
 export interface FormerClusterGuardOptions {
   readonly memberId: MemberId;

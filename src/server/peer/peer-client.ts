@@ -4,7 +4,7 @@ import { Agent as TlsAgent, request as secureRequest } from 'node:https';
 import { connect, type LookupFunction, type NetConnectOpts } from 'node:net';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { buildClientTlsAlert, parseKeyLogSecret } from '../../wire/tls-alert.ts';
-import { formatTlsHandshakeError } from '../../wire/tls-words.ts';
+import { formatTlsHandshakeError } from '../../wire/tls-error-messages.ts';
 
 /** Close idle connections before the other side does: etcd's peer port closes them after 5 s. */
 const idleMs = 4000;

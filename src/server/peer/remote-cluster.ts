@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { parseHexMemberId } from './compatibility.ts';
 import { type PeerHttpResponse, PeerClient, type PeerDialTls } from './peer-client.ts';
-import { parseMembersResponse, memberIdUrlPath, parsePeerVersion } from './questions.ts';
+import { parseMembersResponse, memberIdUrlPath, parsePeerVersion } from './peer-requests.ts';
 import { createPeerDnsLookup } from './resolve.ts';
 
 const responseBytesMax = 4 * 1024 * 1024;

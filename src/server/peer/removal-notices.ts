@@ -10,9 +10,9 @@
  *   found the former cluster again beside it when their machines return.
  *
  * Each member notes which members its cluster has gone on without, and until when
- * (`gone-on-without.ts`). A forced member tells when it removed this one. In the first case, some member
+ * (`absence-log.ts`). A forced member tells when it removed this one. In the first case, some member
  * had a leader after that, or this one has a write from after it. Then this member never believes that
- * peer again (`split-off.ts`).
+ * peer again (`diverged-peers.ts`).
  *
  * A clock may be wrong while a machine starts. So two events are compared both by how long ago they were
  * and by their dates, and the majority must not stop if either says that it has gone on.
@@ -30,9 +30,9 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/cluster.ts';
-import type { MemberTimestamps } from '../membership/dated-ids.ts';
-import { absenceLogSaveSeconds, absenceStartupGraceMs } from './gone-on-without.ts';
-import type { DivergedPeers } from './split-off.ts';
+import type { MemberTimestamps } from '../membership/member-timestamps.ts';
+import { absenceLogSaveSeconds, absenceStartupGraceMs } from './absence-log.ts';
+import type { DivergedPeers } from './diverged-peers.ts';
 
 /**
  * How long to wait for a leader, ms, when only a minority says that this member was removed: the

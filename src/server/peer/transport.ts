@@ -4,7 +4,7 @@
 import type { LookupFunction } from 'node:net';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { DiskError, type DiskThread } from '../../base/disk.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
@@ -33,14 +33,14 @@ import {
   fetchPeerRow,
   forwardLeaseTimeToLive,
   fetchPeerVersion,
-} from './questions.ts';
+} from './peer-requests.ts';
 import { createPeerDnsLookup } from './resolve.ts';
-import { SnapshotSendRateLimiter } from './send-rate.ts';
-import { sendSnapshot } from './snapshot-sender.ts';
-import type { PeerStoreInventory } from './store-format.ts';
-import { sendStoreFiles } from './store-sender.ts';
+import { SnapshotSendRateLimiter } from './snapshot/send-rate.ts';
+import { sendSnapshot } from './snapshot/snapshot-sender.ts';
+import type { PeerStoreInventory } from './snapshot/store-transfer-format.ts';
+import { sendStoreFiles } from './snapshot/store-sender.ts';
 import type { PeerStreamKind } from './stream-writer.ts';
-import type { PeerUpload, UploadResponse, UploadCallback } from './upload.ts';
+import type { PeerUpload, UploadResponse, UploadCallback } from './snapshot/upload.ts';
 
 /**
  * Maximum number of concurrent snapshots with a database; further ones are refused, and raft tries

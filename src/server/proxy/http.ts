@@ -5,7 +5,7 @@ import type { Log } from '../../base/log.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http.ts';
-import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-answers.ts';
+import { plainTextContentType, prometheusContentType, rejectDisallowedMethod, sendHttpResponse, sendTextResponse } from '../../wire/http-responses.ts';
 
 /** How long to wait for a read, and for a watch to be confirmed, ms, as in etcd's proxy. */
 const readTimeoutMs = 1000;

@@ -6,7 +6,7 @@ import { Lease, type MethodDef } from '../../api/gen/methods.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
 import { Code, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { CallLayer } from '../../client/layer.ts';
+import type { CallLayer } from '../../client/layers/layer.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';

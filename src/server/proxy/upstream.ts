@@ -3,7 +3,7 @@ import type { MethodDef } from '../../api/gen/methods.ts';
 import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { CallLayer } from '../../client/layer.ts';
+import type { CallLayer } from '../../client/layers/layer.ts';
 import type { GrpcHandlerTable, CallMetadata, CallPeerInfo, StreamCall, UnaryCall } from '../../wire/call.ts';
 import { forwardedForAddresses, forwardedForHeader } from '../../wire/metadata.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';

@@ -17,7 +17,7 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { isStaleTokenCancelReason, WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
-import type { CallLayer } from '../../client/layer.ts';
+import type { CallLayer } from '../../client/layers/layer.ts';
 import { responseRevision } from '../../client/revision.ts';
 import type { CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';

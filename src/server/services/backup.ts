@@ -5,7 +5,7 @@
 import { Backup, type ChangesRequest } from '../../api/gen/tsetcdpb.ts';
 import { Code, errors, RpcError } from '../../api/status.ts';
 import { emptyBytes } from '../../base/bytes.ts';
-import { listRowsKeptByCompaction, RetainedRowsChangedError } from '../mvcc/kept-rows.ts';
+import { listRowsKeptByCompaction, RetainedRowsChangedError } from '../mvcc/retained-rows.ts';
 import type { ServiceContext } from './context.ts';
 import { streamSnapshotToClient } from './snapshot-stream.ts';
 import type { GuardedStreamRequest } from './stream-scope.ts';

@@ -6,7 +6,7 @@
  * revision and term stay the same), and neither promises nor closures.
  */
 import { StreamCallScope } from './stream-scope.ts';
-import { UnaryCallAdmission, type AuthorizedHandler } from './admissions.ts';
+import { UnaryCallAdmission, type AuthorizedHandler } from './unary-admission.ts';
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../api/gen/methods.ts';
@@ -15,15 +15,15 @@ import type { TraceSpan } from '../../base/trace.ts';
 import type { GrpcHandlerTable, CallMetadata, UnaryCall } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
 import { LoginBackoff } from '../auth/login-backoff.ts';
-import { authorizeRpc, allowsAnonymousCall, assertHasAuthRule, type RpcAuthScope } from '../auth/rules.ts';
+import { authorizeRpc, allowsAnonymousCall, assertHasAuthRule, type RpcAuthScope } from '../auth/rpc-auth-rules.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { defaultServiceLimits, type ServiceLimits } from './limits.ts';
 import type { DbSnapshotSource } from './snapshot-source.ts';
 import type { AuditLog } from '../observe/audit-log.ts';
-import type { RevisionTimes } from '../observe/revision-times.ts';
-import { WatchSendMetrics } from '../observe/watch-times.ts';
+import type { RevisionTimes } from '../times/revision-times.ts';
+import { WatchSendMetrics } from '../times/watch-send-metrics.ts';
 import { GrpcHealthState } from './health.ts';
-import { beginRequestSpan } from '../observe/work-spans.ts';
+import { beginRequestSpan } from '../observe/request-spans.ts';
 
 const utf8Strict = new TextDecoder('utf-8', { fatal: true });
 

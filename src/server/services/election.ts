@@ -8,8 +8,8 @@ import type { LeaderKey, LeaderRequest, LeaderResponse } from '../../api/gen/v3e
 import { errors, RpcError } from '../../api/status.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { compare, op, type Client, type Txn } from '../../client/client.ts';
-import { getElectionLeader, observeLeaderWithHeaders } from '../../client/election.ts';
-import { waitForEarlierWaiters } from '../../client/turns.ts';
+import { getElectionLeader, observeLeaderWithHeaders } from '../../client/concurrency/election.ts';
+import { waitForEarlierWaiters } from '../../client/concurrency/wait-queue.ts';
 import { type LockElectionContext, ensureSessionLease, waitQueuePrefix, toUnknownStatus } from './concurrency-calls.ts';
 import type { StreamCallScope } from './stream-scope.ts';
 

@@ -3,7 +3,7 @@
  * etcd stores neither.
  */
 import { History } from '../../api/gen/tsetcdpb.ts';
-import type { RevisionTimes } from '../observe/revision-times.ts';
+import type { RevisionTimes } from '../times/revision-times.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ServiceContext } from './context.ts';
 

@@ -2,7 +2,7 @@
  * The KV service, the one with the most calls. A put creates one proposal object, and a get reuses
  * a pooled one; see `context.ts` for the common part.
  */
-import { RangeRequestHandler } from './range/ranges.ts';
+import { RangeRequestHandler } from './range/range-handler.ts';
 import { raftRequestFieldNumber } from '../consensus/proposals.ts';
 import type { CompactionRequest, CompactionResponse } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';

@@ -8,7 +8,7 @@
 import { Lock } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { emptyBytes } from '../../base/bytes.ts';
-import { waitForEarlierWaiters } from '../../client/turns.ts';
+import { waitForEarlierWaiters } from '../../client/concurrency/wait-queue.ts';
 import type { LockElectionContext } from './concurrency-calls.ts';
 
 export function registerLockService(calls: LockElectionContext): void {

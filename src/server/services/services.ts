@@ -3,7 +3,7 @@
  * and the in-process channel use.
  */
 import type { GrpcHandlerTable } from '../../wire/call.ts';
-import { assertHasAuthRule } from '../auth/rules.ts';
+import { assertHasAuthRule } from '../auth/rpc-auth-rules.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { registerAuthService } from './auth.ts';
 import { registerBackupService } from './backup.ts';

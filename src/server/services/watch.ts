@@ -14,15 +14,15 @@ import { errors, formatGrpcStatus } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/turns.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
 import type { WatchDelivery, WatchEvent } from '../mvcc/types.ts';
 import type { WatchStream } from '../mvcc/watch-stream.ts';
 import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';
-import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './gathered-events.ts';
+import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './watch-event-batcher.ts';
 import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
 import { encodeWatchControlMessage, WatchEventEncoder, largeDeliveryEventsMin, encodeLargeDelivery, type WireWatchId } from './watch-encoder.ts';
-import { beginWatchSpan } from '../observe/work-spans.ts';
+import { beginWatchSpan } from '../observe/request-spans.ts';
 
 /**
  * etcd's id for "no watch": used in the answer to a failed create request, and in progress answers

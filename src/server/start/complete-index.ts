@@ -1,6 +1,6 @@
 /** Gives a store that arrived from the leader a complete index. */
-import { isIndexNearlyComplete } from '../../store/revlog/index-copy.ts';
-import { indexReceivedStore, type IndexReceivedStoreOptions } from './index-received.ts';
+import { isIndexNearlyComplete } from '../../store/revlog/checkpoint/index-copy.ts';
+import { indexReceivedStore, type IndexReceivedStoreOptions } from './index-received-store.ts';
 
 /**
  * Does nothing if the index came with the store and is not very large: the member adds the last rows when it

@@ -1,9 +1,9 @@
 /** What the members that run inside a program share: those of `tsetcd/server` and of `tsetcd/testing`. */
 import type { Clock } from '../../base/clock.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
-import { processMetricReaders } from '../../host/process-figures.ts';
+import { processMetricReaders } from '../../host/process-metrics.ts';
 import { RealRandom } from '../../host/real-random.ts';
-import { createTokenProvider } from '../auth/make-tokens.ts';
+import { createTokenProvider } from '../auth/create-token-provider.ts';
 import { parseAuthTokenOptions } from '../auth/token-options.ts';
 import { buildServerConfig } from '../config/build-config.ts';
 import type { ServerConfig } from '../config/config.ts';

@@ -2,14 +2,14 @@
  * The ports of a member. They are bound before any data is changed, then served according to their
  * URLs and certificates.
  */
-import { clientLimitWithPeerPorts, fdsPerExtraMember, hasAmpleFileDescriptors, reservedPeerConnections } from './descriptors.ts';
-import type { CleanupStack } from './undo.ts';
+import { clientLimitWithPeerPorts, fdsPerExtraMember, hasAmpleFileDescriptors, reservedPeerConnections } from './file-descriptors.ts';
+import type { CleanupStack } from './cleanup-stack.ts';
 import type { Log } from '../../base/log.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
 import type { HttpHandler, UpgradeHandler } from '../../wire/http.ts';
-import { plainTextContentType, sendHttpResponse } from '../../wire/http-answers.ts';
+import { plainTextContentType, sendHttpResponse } from '../../wire/http-responses.ts';
 import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
-import type { TlsFiles } from '../../host/tls-files.ts';
+import type { TlsFiles } from '../../host/tls/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ClientListener, ListenerTls } from '../../wire/listener.ts';
 import type { SharedConnectionCount } from '../../wire/port.ts';
@@ -28,7 +28,7 @@ import { HealthPages } from '../http/health.ts';
 import { createClientHttpHandler, createMetricsHttpHandler, type HttpRoutesOptions, mayUpgradeToWebSocket } from '../http/routes.ts';
 import { SlowRequestLog } from '../observe/request-log.ts';
 import { type ServerMetrics, type ProcessMetricsSource } from '../observe/server-metrics.ts';
-import type { RevisionTimes } from '../observe/revision-times.ts';
+import type { RevisionTimes } from '../times/revision-times.ts';
 import type { AuditLog } from '../observe/audit-log.ts';
 import type { GrpcCallObserver } from '../../wire/observer.ts';
 import type { Tracing } from '../observe/tracing.ts';
@@ -138,7 +138,7 @@ export async function openClientTls(config: ServerConfig, log: Log): Promise<Tls
     )
   )
     return undefined;
-  const { loadClientTlsFiles } = await import('./tls-sides.ts');
+  const { loadClientTlsFiles } = await import('./tls-setup.ts');
   return loadClientTlsFiles(config, log);
 }
 
@@ -148,7 +148,7 @@ export async function openClientTls(config: ServerConfig, log: Log): Promise<Tls
 export async function openPeerTls(config: ServerConfig, log: Log): Promise<TlsFiles | undefined> {
   const { certFile, keyFile, auto } = config.peerTls;
   if (certFile === '' && keyFile === '' && !auto) return undefined;
-  const { loadPeerTlsFiles } = await import('./tls-sides.ts');
+  const { loadPeerTlsFiles } = await import('./tls-setup.ts');
   return loadPeerTlsFiles(config, log);
 }
 
@@ -291,7 +291,7 @@ async function createHttpRoutes(parts: PageParts): Promise<{ readonly routes: Ht
   const profiles =
     !debugs || options.logLevel === undefined
       ? undefined
-      : (await import('../http/profiles.ts')).createPprofHandler({ argv: runtime.argv, log: options.logLevel });
+      : (await import('../http/pprof.ts')).createPprofHandler({ argv: runtime.argv, log: options.logLevel });
   const routes: HttpRoutesOptions = {
     member,
     gateway: gateway === undefined ? undefined : (request, response) => gateway.handle(request, response),

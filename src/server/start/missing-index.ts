@@ -6,8 +6,8 @@
  */
 import type { Timer } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
-import { hasCheckpoint } from '../../store/revlog/checkpoint.ts';
-import type { IndexReceivedStoreOptions } from './index-received.ts';
+import { hasCheckpoint } from '../../store/revlog/checkpoint/checkpoint.ts';
+import type { IndexReceivedStoreOptions } from './index-received-store.ts';
 
 /** Smallest log, in bytes, for which a thread is worthwhile: about a second of work. */
 export const threadedIndexLogBytesMin = 64 * 1024 * 1024;

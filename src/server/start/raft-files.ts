@@ -1,7 +1,7 @@
 /** Adapts the WAL and snapshot files to the interface of the consensus code. */
 import type { Clock } from '../../base/clock.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
-import type { DurableRaftLog, RaftSnapshotFiles } from '../consensus/durable.ts';
+import type { DurableRaftLog, RaftSnapshotFiles } from '../consensus/raft-storage.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';

@@ -2,7 +2,7 @@
 import type { MemberFacade } from '../consensus/facade.ts';
 import type { Backend } from '../../store/backend.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { humanBytes } from '../../base/human-bytes.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { Log, LogFields } from '../../base/log.ts';
 import type { ServerOptions } from '../server.ts';
 import type { ServerConfig } from '../config/config.ts';

@@ -30,8 +30,8 @@ import {
   type WalReplayResult,
   type WalSnapshot,
 } from './replay.ts';
-import { WalSegmentPreallocator } from './spare.ts';
-import { WalZeroFiller } from './zeros-ahead.ts';
+import { WalSegmentPreallocator } from './segment-preallocator.ts';
+import { WalZeroFiller } from './zero-fill.ts';
 
 /**
  * Initial size of each of the two batch buffers: about 200 small entries. They grow when necessary.

@@ -4,7 +4,7 @@
  * becomes a run when it has an eighth of the size of the cache, and so on. Runs are merged a little
  * with each write, so that the bytes written for a key hardly grow with the store.
  */
-import { PreviousVersionCache } from './former-version.ts';
+import { PreviousVersionCache } from './previous-version-cache.ts';
 import { BloomFilterBatchLookup, murmurHashKey, KeyBloomFilter } from './key-filter.ts';
 import { inlineKeyBytesMax, leafCellHeaderBytes, indexPageBytes, indexPageLayout, cellSlotBytes } from './page-format.ts';
 import type { IndexPageStore } from './page-store.ts';

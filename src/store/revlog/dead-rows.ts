@@ -5,8 +5,8 @@ import { StoreCorruptError } from '../backend.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
 import type { LogSegmentFile } from './log-file.ts';
 import type { SegmentStore } from './log-store.ts';
-import { corruptRecordMatchesRow } from './salvage.ts';
-import { UnmarkedDeadRows } from './unplaced-dead.ts';
+import { corruptRecordMatchesRow } from './repair/salvage.ts';
+import { UnmarkedDeadRows } from './repair/unmarked-dead-rows.ts';
 
 export class DeadRowTracker {
   readonly #log: SegmentStore;

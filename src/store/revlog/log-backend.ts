@@ -33,30 +33,30 @@ import type {
   KeyIndexPosition,
 } from '../backend.ts';
 import { bucketNumberToName, bucketNameToNumber } from '../bucket-numbers.ts';
-import { framedRowBytes, type RangeRowCollector } from '../row-gather.ts';
+import { framedRowBytes, type RangeRowCollector } from '../range-row-collector.ts';
 import type { VersionList } from '../version-list.ts';
 import { firstKeyIndexPosition, type IndexVersionWithKey, type KeyIndex } from '../index/key-index.ts';
 import type { IndexVersion } from '../index/version-cell.ts';
 import { type IndexRebuildNeededError, IndexPageError } from '../index/page-format.ts';
 import { boltRowElementBytes, boltBucketEntryBytes } from './bolt-size.ts';
-import { StoreBuildWriter } from './build-writes.ts';
-import type { LogCommitter } from './commits.ts';
-import { Defragmentation } from './defragmentation.ts';
+import { StoreBuildWriter } from './build-writer.ts';
+import type { LogCommitter } from './log-committer.ts';
+import { Defragmentation } from './rewrite/defragmentation.ts';
 import type { LogCommitState } from './log-state.ts';
-import { type RowRepairResult, RowRepair } from './row-repair.ts';
+import { type RowRepairResult, RowRepair } from './repair/row-repair.ts';
 import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from './meta.ts';
 import { BackendFormatError } from './format-error.ts';
 import { encodeBucketChange, encodeRowRecord, recordHeaderBytes, revisionKeyBytes, rowRecordBytesMin, rowRecordBytes } from './format.ts';
 import { LogBackendView, withCommitMetaKeys } from './log-view.ts';
-import { IndexBulkLoader } from './index-load.ts';
-import { LogScan, type LogSnapshot } from './log-scan.ts';
+import { IndexBulkLoader } from './checkpoint/index-bulk-loader.ts';
+import { LogScan, type LogSnapshot } from './recovery/log-scan.ts';
 import type { SegmentStore } from './log-store.ts';
-import { LostRowFinder } from './lost-rows.ts';
+import { LostRowFinder } from './repair/lost-row-finder.ts';
 import { openOldRows } from './old-rows.ts';
-import type { TornTail } from './replay.ts';
+import type { TornTail } from './recovery/replay.ts';
 import { commitAndPinFiles } from './store-files.ts';
 import type { SegmentScanWorker } from './segment-rows.ts';
-import { StoreComponents } from './store-parts.ts';
+import { StoreComponents } from './store-components.ts';
 
 export { BackendFormatError };
 

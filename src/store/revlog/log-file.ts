@@ -18,7 +18,7 @@ import {
 } from './format.ts';
 import type { WasmRowCopier } from './row-copier.ts';
 import type { SegmentReaderPool } from './segment-readers.ts';
-import type { UnmarkedDeadRows } from './unplaced-dead.ts';
+import type { UnmarkedDeadRows } from './repair/unmarked-dead-rows.ts';
 
 /**
  * Approximate distance in bytes between two entries of the directory, so that reading one page

@@ -8,15 +8,15 @@ import { StoreCorruptError, StoreClosedError } from '../backend.ts';
 import { bitsPerBitmapPage, indexPageHeaderBytes, indexPageType } from '../index/page-format.ts';
 import { cacheFrameOffset, cacheFrameChunk } from '../index/page-store.ts';
 import type { IndexPageStore } from '../index/page-store.ts';
-import type { RangeRowCollector } from '../row-gather.ts';
+import type { RangeRowCollector } from '../range-row-collector.ts';
 import type { VersionList } from '../version-list.ts';
 import type { LogPosition } from './format.ts';
 import { isRowRecordType, recordHeaderBytes, isRecordIntact, rowMainRevision, rowSubRevision, rowValue, rowValueEnd, rowValueStart } from './format.ts';
 import type { LogSegmentFile } from './log-file.ts';
-import { LogSnapshot } from './log-scan.ts';
+import { LogSnapshot } from './recovery/log-scan.ts';
 import { rowCopierInputBytes, WasmRowCopier } from './row-copier.ts';
-import { SkippableCorruptRanges } from './rowless-places.ts';
-import { identifyCorruptRow, findCorruptionAtRevision, findIntactRow } from './salvage.ts';
+import { SkippableCorruptRanges } from './repair/skippable-ranges.ts';
+import { identifyCorruptRow, findCorruptionAtRevision, findIntactRow } from './repair/salvage.ts';
 import type { SegmentReaderPool } from './segment-readers.ts';
 
 /** Records are collected in chunks of this size; each chunk is one write. */

@@ -6,7 +6,7 @@ import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
 import type { Backend, BackendView, BucketName, RowScan, RowScanOptions } from '../backend.ts';
 import { bucketNameToNumber } from '../bucket-numbers.ts';
-import type { LogScan, LogSnapshot } from './log-scan.ts';
+import type { LogScan, LogSnapshot } from './recovery/log-scan.ts';
 import { encodeConfStateJson, encodeMetaIndex } from './meta.ts';
 
 export type ViewScanOptions = RowScanOptions & { readonly lent?: boolean; readonly from?: number };

@@ -8,8 +8,8 @@ import type { DiskThread } from '../../base/disk.ts';
 import type { OldRevisionScan, RevisionVisitor } from '../backend.ts';
 import { LeafCellView } from '../index/cell.ts';
 import { indexCellFlag, cellCountOffset, indexPageBytes, indexPageHeaderBytes, indexPageType, cellSlotBytes, pageTypeOffset } from '../index/page-format.ts';
-import { pagesPerReadBlock, type PinnedCheckpoint, pinCheckpoint, isPageBlockIntact, mapSlotsToPages } from './held-checkpoint.ts';
-import type { StoreComponents } from './store-parts.ts';
+import { pagesPerReadBlock, type PinnedCheckpoint, pinCheckpoint, isPageBlockIntact, mapSlotsToPages } from './checkpoint/pinned-checkpoint.ts';
+import type { StoreComponents } from './store-components.ts';
 
 /** Longest time for which a reader keeps the index from using its old pages again, ms. */
 export const pinnedMsMax = 10 * 60_000;

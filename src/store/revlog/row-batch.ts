@@ -6,7 +6,7 @@
  * `newest`. A long key is there as a whole.
  */
 import { indexCellFlag, inlineKeyLengthOffset, leafCellHeaderBytes, mainRevHighOffset, mainRevLowOffset, payloadLengthOffset, subRevOffset } from '../index/page-format.ts';
-import type { RowRecordReader } from './row-reader.ts';
+import type { RowRecordReader } from './recovery/row-reader.ts';
 import { versionPayloadBytesMax, basePayloadBytes, versionCellFlags, writeVersionPayload } from '../index/version-cell.ts';
 
 /** Offset of the cell in an entry. */

@@ -5,7 +5,7 @@
  */
 import { makeCrc32cTables } from '../../base/crc32c.ts';
 import { webAssemblyIfEnabled } from '../../base/web-assembly.ts';
-import type { RangeRowCollector } from '../row-gather.ts';
+import type { RangeRowCollector } from '../range-row-collector.ts';
 import { rowCopyWasm } from './row-copy-wasm.ts';
 
 /** Number of bytes of a file that are read into the input at a time. */

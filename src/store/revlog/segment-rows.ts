@@ -6,8 +6,8 @@ import { headerRecordBytes, isRowRecordType, type SegmentHeader } from './format
 import { LogSegmentFile, walkSegmentRecords } from './log-file.ts';
 import { replacesOlderVersion } from './log-state.ts';
 import { WasmRowCopier } from './row-copier.ts';
-import { RowRecordReader } from './row-reader.ts';
-import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from './row-sort.ts';
+import { RowRecordReader } from './recovery/row-reader.ts';
+import { IndexEntrySorter, type IndexSorterOptions, type SortedRunFile } from './recovery/row-sort.ts';
 
 /** Largest size of the records of one segment that are passed on. The first thread reads what follows. */
 const otherRecordsBytesMax = 4 * 1024 * 1024;

@@ -15,10 +15,10 @@ import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
 import { type FileSizeAndCrc, StoreClosedError, type StoreFile, type StoreFiles } from '../backend.ts';
 import { type CommitRecord, revlogFormatVersion } from './format.ts';
-import { pinIndexFiles } from './index-copy.ts';
+import { pinIndexFiles } from './checkpoint/index-copy.ts';
 import type { LogSegmentFile } from './log-file.ts';
 import type { SegmentStore } from './log-store.ts';
-import type { StoreComponents } from './store-parts.ts';
+import type { StoreComponents } from './store-components.ts';
 
 /**
  * Size of the log after the index's last checkpoint from which a new one is made first. That takes

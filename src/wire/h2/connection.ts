@@ -9,7 +9,7 @@
 import type { Socket } from 'node:net';
 import type { ProtoWriter } from '../../api/proto-io.ts';
 import type { Timer } from '../../base/clock.ts';
-import { IntMap } from '../../base/id-table.ts';
+import { IntMap } from '../../base/int-map.ts';
 import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
 import type { HttpHandler } from '../http.ts';
 import { KeepalivePolicy } from '../keepalive.ts';
@@ -43,7 +43,7 @@ import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
 import { HpackEncoder } from './hpack-encoder.ts';
 import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';
 import { inlineCopyBytesMax, Http2Stream } from './stream.ts';
-import { RecentStreamIds } from './recent-ids.ts';
+import { RecentStreamIds } from './recent-stream-ids.ts';
 import { scratchWriter, type OutputBufferPool } from './writer-pool.ts';
 
 /** The binding that a connection belongs to, as the connection uses it. */

@@ -1,5 +1,5 @@
 /** Parses the header fields of a request by the rules of RFC 9113 §8. */
-import { parseGrpcTimeout } from '../grpc-text.ts';
+import { parseGrpcTimeout } from '../grpc-headers.ts';
 import type { GrpcRequestHead } from '../server-call.ts';
 import { HeaderFieldKind, type HpackEntry } from './hpack-decoder.ts';
 

@@ -5,7 +5,7 @@
 import type { Timer } from '../../base/clock.ts';
 import type { ProtoCodec } from '../../api/proto-io.ts';
 import { Code, type Status } from '../../api/status.ts';
-import { encodeGrpcMessageHeader } from '../grpc-text.ts';
+import { encodeGrpcMessageHeader } from '../grpc-headers.ts';
 import type { ConnectionLoad } from '../call.ts';
 import { grpcContentType, ServerCall, type CallTransport, type GrpcRequestHead } from '../server-call.ts';
 import type { Http2ServerConnection } from './connection.ts';

@@ -3,7 +3,7 @@ import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
-import { decodeGrpcMessageHeader } from '../../../src/wire/grpc-text.ts';
+import { decodeGrpcMessageHeader } from '../../../src/wire/grpc-headers.ts';
 import { until } from '../../support/wait.mjs';
 import { TestServer } from './fixture.ts';
 

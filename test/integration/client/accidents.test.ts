@@ -5,7 +5,7 @@ import { errors } from '../../../src/api/status.ts';
 import { Client } from '../../../src/client/client.ts';
 import { unreachableError } from '../../../src/client/errors.ts';
 import { Election, listService, Mutex, op, registerService, Session, Topic, watchService, withLock } from '../../../src/client/index.ts';
-import { PassThroughLayer } from '../../../src/client/layer.ts';
+import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
 import { memberForEach } from '../../support/own-member.ts';
 import { until } from '../../support/wait.mjs';
 

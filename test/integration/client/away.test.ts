@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Election, Mutex, observe, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
-import { PassThroughLayer } from '../../../src/client/layer.ts';
+import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
 import { isWriteRequest } from '../../../src/client/retry.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';

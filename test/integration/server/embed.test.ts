@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, Lock } from '../../../src/api/gen/methods.ts';
 import { Client, connect } from '../../../src/client/index.ts';
-import { RealDisk } from '../../../src/host/real-disk.ts';
+import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { freePorts } from '../../support/free-ports.mjs';
 import { sleep, until } from '../../support/wait.mjs';

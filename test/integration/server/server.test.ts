@@ -2,8 +2,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { Client } from '../../../src/client/index.ts';
-import { processMetricReaders } from '../../../src/host/process-figures.ts';
-import { startRuntimeMetrics } from '../../../src/host/runtime-figures.ts';
+import { processMetricReaders } from '../../../src/host/process-metrics.ts';
+import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
 import { nullPeerTransport, type PeerTransport } from '../../../src/server/consensus/peer-transport.ts';
 import type { RunningServer } from '../../../src/server/server.ts';
 import { CountedClock, CountedDisk } from '../../support/counted.ts';

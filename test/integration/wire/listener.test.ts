@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { Log } from '../../../src/base/log.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { TlsFiles, type TlsFilesOptions } from '../../../src/host/tls-files.ts';
+import { TlsFiles, type TlsFilesOptions } from '../../../src/host/tls/tls-files.ts';
 import { PeerClient } from '../../../src/server/peer/peer-client.ts';
 import { GrpcHandlerTable } from '../../../src/wire/call.ts';
 import type { ChannelTls } from '../../../src/wire/channel-options.ts';

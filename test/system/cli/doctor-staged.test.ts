@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { handleClusterState as stateOf } from '../../../src/console/methods/cluster.ts';
-import type { ConsoleRequest } from '../../../src/console/methods/question.ts';
+import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';

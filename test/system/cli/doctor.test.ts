@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { silentLog } from '../../../src/base/log.ts';
-import { TlsFiles } from '../../../src/host/tls-files.ts';
+import { TlsFiles } from '../../../src/host/tls/tls-files.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { FakeCluster, type FakeMember } from '../../support/fake-member.ts';

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect, op, stm, type Client } from '../../../src/client/index.ts';
-import { quote, argumentToBytes } from '../../../src/commands/text/quote.ts';
+import { quote, argumentToBytes } from '../../../src/base/text/quote.ts';
 import { unquoteWord } from '../../../src/commands/cli/words.ts';
 import { oneMember, program, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';

@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { CommandError } from '../../../src/commands/process/exit.ts';
 import { readTxn } from '../../../src/commands/kv/txn-syntax.ts';
-import { bytesToArgument, argumentToBytes } from '../../../src/commands/text/quote.ts';
+import { bytesToArgument, argumentToBytes } from '../../../src/base/text/quote.ts';
 import { reference, top } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 

@@ -24,8 +24,8 @@ export const settings: Readonly<Record<string, Setting>> = {
   },
   'docs/backup-reference.md': {
     elsewhere: {
-      '[profile backup]': ['test/integration/commands/backup/s3-settings.test.ts', '[profile '],
-      credential_process: ['test/integration/commands/backup/s3-settings.test.ts', 'credential_process = '],
+      '[profile backup]': ['test/integration/backup/storage/s3/s3-settings.test.ts', '[profile '],
+      credential_process: ['test/integration/backup/storage/s3/s3-settings.test.ts', 'credential_process = '],
     },
   },
   'docs/backups.md': {
@@ -38,7 +38,7 @@ export const settings: Readonly<Record<string, Setting>> = {
       '/var/lib/etcd': 'restored',
     },
     elsewhere: {
-      age: ['test/unit/commands/backup/age-file.test.ts', 'decrypter.decrypt'],
+      age: ['test/unit/backup/crypto/age-file.test.ts', 'decrypter.decrypt'],
       'tsetcd backup run --to=backups --recipient': [backups, '--recipient='],
       'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
     },
@@ -59,7 +59,7 @@ export const settings: Readonly<Record<string, Setting>> = {
       ' ui.': ' pki/ui.',
       'https://console.example.org': 'https://127.0.0.1:8444',
     },
-    elsewhere: { 'tsetcd server --console-listen-urls': ['test/integration/server/start/console-door.test.ts', 'console-public-urls'] },
+    elsewhere: { 'tsetcd server --console-listen-urls': ['test/integration/server/start/console-server.test.ts', 'console-public-urls'] },
     // For others it is served to users alone.
     before: [
       ...['tsetcd cert init', 'tsetcd cert issue ui --host 127.0.0.1'],

@@ -11,7 +11,7 @@ import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { Code, connect, type EtcdError, rpc } from '../../../src/client/index.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { RealDisk } from '../../../src/host/real-disk.ts';
+import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { reconcileDatabaseFile } from '../../../src/server/bootstrap/database-file.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';

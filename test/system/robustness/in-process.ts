@@ -12,7 +12,7 @@ import { parseAuthTokenOptions } from '../../../src/server/auth/token-options.ts
 import { buildServerConfig } from '../../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../../src/server/config/options.ts';
 import { startServer } from '../../../src/server/server.ts';
-import { createTokenProvider } from '../../../src/server/auth/make-tokens.ts';
+import { createTokenProvider } from '../../../src/server/auth/create-token-provider.ts';
 
 export interface Running {
   readonly client: Client;

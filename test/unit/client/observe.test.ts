@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../src/client/client.ts';
-import { observe } from '../../../src/client/election.ts';
+import { observe } from '../../../src/client/concurrency/election.ts';
 import { ScriptLayer } from './script-layer.ts';
 
 it('a compaction is no end: who leads is read again, and told if that is news', async () => {

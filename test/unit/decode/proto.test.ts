@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
 import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
-import { wellKnownTypesSchema } from '../../../src/decode/proto-known.ts';
+import { wellKnownTypesSchema } from '../../../src/decode/proto-well-known.ts';
 import { decodeProto, ProtoSchemaError, listProtoMessageTypes } from '../../../src/decode/proto.ts';
 
 const schema = `

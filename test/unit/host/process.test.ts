@@ -2,7 +2,7 @@
 import { syncBuiltinESMExports } from 'node:module';
 import tty from 'node:tty';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { HostLog } from '../../../src/host/log.ts';
+import type { HostLog } from '../../../src/host/log/log.ts';
 import { flushLogAndExit, disableDebuggerSignal, onStopSignal, exitOnUncaughtError, signalDebounceMs } from '../../../src/host/process.ts';
 
 let lines: string[];

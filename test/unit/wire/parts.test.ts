@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { splitTcpAddress } from '../../../src/wire/channel-options.ts';
 import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
-import { decodeGrpcMessageHeader, encodeGrpcMessageHeader, formatGrpcTimeout, parseGrpcTimeout, parseGrpcStatus } from '../../../src/wire/grpc-text.ts';
+import { decodeGrpcMessageHeader, encodeGrpcMessageHeader, formatGrpcTimeout, parseGrpcTimeout, parseGrpcStatus } from '../../../src/wire/grpc-headers.ts';
 import { TokenBucket } from '../../../src/wire/h2/frames.ts';
 import { readRequestBody, type HttpRequest } from '../../../src/wire/http.ts';
 import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';

@@ -8,9 +8,9 @@ import { clientOptionsFromFlags } from '../../cli/client-options.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { writeStdout } from '../../process/output.ts';
 import { createStopSignal } from '../../process/signals.ts';
-import { argumentToBytes } from '../../text/quote.ts';
-import { type HotKeyCount, HotKeyTracker } from './hot-keys.ts';
-import { type ClusterLoad, ClusterLoadSampler } from './readings.ts';
+import { argumentToBytes } from '../../../base/text/quote.ts';
+import { type HotKeyCount, HotKeyTracker } from '../../../ops/top/hot-keys.ts';
+import { type ClusterLoad, ClusterLoadSampler } from '../../../ops/top/load-sampler.ts';
 import { TerminalScreen } from './screen.ts';
 import { type HotKeysSummary, renderTopLines } from './view.ts';
 

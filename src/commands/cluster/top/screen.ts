@@ -2,7 +2,7 @@
 import { openSync } from 'node:fs';
 import { ReadStream } from 'node:tty';
 import { writeControlSequences } from '../../process/output.ts';
-import { escapeTextForTerminal } from '../../text/quote.ts';
+import { escapeTextForTerminal } from '../../../base/text/quote.ts';
 
 const escape = '\x1b[';
 /**

@@ -1,8 +1,8 @@
 /** Formats the output of `top` as lines of text. */
-import { humanBytes } from '../../../base/human-bytes.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../../text/quote.ts';
-import type { HotKeyCount } from './hot-keys.ts';
-import type { ClusterLoad, MemberLoad } from './readings.ts';
+import { humanBytes } from '../../../base/text/human-bytes.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../../base/text/quote.ts';
+import type { HotKeyCount } from '../../../ops/top/hot-keys.ts';
+import type { ClusterLoad, MemberLoad } from '../../../ops/top/load-sampler.ts';
 
 export interface TopViewData {
   readonly load: ClusterLoad;

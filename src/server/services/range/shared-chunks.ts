@@ -4,7 +4,7 @@
  *
  * Chunks are kept only while several such streams are open.
  */
-import type { RangeStreamChunk } from './stream-chunks.ts';
+import type { RangeStreamChunk } from './stream-chunker.ts';
 
 /** Limit for the chunks of all streams. Beyond it, each stream reads its own. */
 export const sharedChunkBytesMax = 32 * 1024 * 1024;

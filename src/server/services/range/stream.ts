@@ -17,7 +17,7 @@ import {
 import { KV } from '../../../api/gen/methods.ts';
 import { errors, type Status } from '../../../api/status.ts';
 import { failpointWithCallback } from '../../../base/failpoint.ts';
-import type { CooperativeScheduler, CooperativeTask } from '../../../base/turns.ts';
+import type { CooperativeScheduler, CooperativeTask } from '../../../base/cooperative-scheduler.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
 import { checkRangeRequest } from '../../txn/checks.ts';
 import type { RangeResult } from '../../mvcc/types.ts';
@@ -26,11 +26,11 @@ import { encodeRangeResponseTail, buildRangeResponseSteps, toRangeQuery } from '
 import type { ServiceContext } from '../context.ts';
 import type { GuardedStreamRequest, StreamCallScope } from '../stream-scope.ts';
 import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-status.ts';
-import { beginRangeStreamSpan } from '../../observe/work-spans.ts';
-import { pauseEveryStep, runStepsUntilCancelled } from './large-answer.ts';
+import { beginRangeStreamSpan } from '../../observe/request-spans.ts';
+import { pauseEveryStep, runStepsUntilCancelled } from './large-response.ts';
 import { RangeChunkCache } from './shared-chunks.ts';
-import { type RangeStreamChunk, arrayRowSource, RangeStreamChunker, storeRowSource } from './stream-chunks.ts';
-import { type ScheduledRangeStream, RangeStreamScheduler } from './stream-turns.ts';
+import { type RangeStreamChunk, arrayRowSource, RangeStreamChunker, storeRowSource } from './stream-chunker.ts';
+import { type ScheduledRangeStream, RangeStreamScheduler } from './stream-scheduler.ts';
 
 type RangeStreamScope = StreamCallScope<RangeRequest, RangeStreamResponse>;
 

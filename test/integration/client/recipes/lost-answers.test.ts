@@ -5,7 +5,7 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
 import { Client, Queue, runPeriodically, Session, Topic } from '../../../../src/client/index.ts';
-import { PassThroughLayer } from '../../../../src/client/layer.ts';
+import { PassThroughLayer } from '../../../../src/client/layers/layer.ts';
 import type { CallOptions } from '../../../../src/wire/channel.ts';
 import { memberForEach } from '../../../support/own-member.ts';
 

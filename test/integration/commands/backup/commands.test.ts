@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import { DirectoryStorage } from '../../../../src/commands/backup/folder.ts';
+import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import * as confirm from '../../../../src/commands/cli/confirm.ts';
 import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { reference, run, scratch } from '../../../support/member.ts';

@@ -3,7 +3,7 @@ import { generateHybridIdentity, generateX25519Identity, identityToRecipient } f
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { passphraseCandidates } from '../../../../src/commands/backup/secret-file.ts';
+import { passphraseCandidates } from '../../../../src/backup/crypto/secret-file.ts';
 import { ExitCode } from '../../../../src/commands/process/exit.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';

@@ -1,9 +1,9 @@
 // Old backups go as `--keep` says, and none goes without proof that a later one contains it.
 import { beforeEach, expect, it } from 'vitest';
-import * as backups from '../../../../src/commands/backup/backups.ts';
-import { chainStateFileName, buildChainState } from '../../../../src/commands/backup/continuous/line-state.ts';
-import { ChainTailChecksums } from '../../../../src/commands/backup/continuous/tail.ts';
-import type { MakeBackupOptions } from '../../../../src/commands/backup/make.ts';
+import * as backups from '../../../../src/backup/backups.ts';
+import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
+import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import type { MakeBackupOptions } from '../../../../src/backup/take-backup.ts';
 import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
 import { MemoryPlace } from '../../../support/backup-place.ts';
 import { ModelStore } from '../../../support/model-store.ts';

@@ -3,8 +3,8 @@ import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'n
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, vi } from 'vitest';
-import type { Manifest } from '../../../../src/commands/backup/catalogue.ts';
-import { DirectoryStorage } from '../../../../src/commands/backup/folder.ts';
+import type { Manifest } from '../../../../src/backup/catalog.ts';
+import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import { Desk, type RanBytes } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';

@@ -1,13 +1,13 @@
 // `backup run`, once and every so often: what is told, and how long it waits, when a backup is made and when none is.
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { BackupError } from '../../../../src/commands/backup/backup-error.ts';
-import * as backups from '../../../../src/commands/backup/backups.ts';
-import type { BackupResult } from '../../../../src/commands/backup/make.ts';
-import * as marks from '../../../../src/commands/backup/marks.ts';
-import * as members from '../../../../src/commands/backup/members.ts';
+import { BackupError } from '../../../../src/backup/backup-error.ts';
+import * as backups from '../../../../src/backup/backups.ts';
+import type { BackupResult } from '../../../../src/backup/take-backup.ts';
+import * as marks from '../../../../src/backup/lineage/marker-leases.ts';
+import * as members from '../../../../src/backup/snapshot-source.ts';
 import * as signals from '../../../../src/commands/process/signals.ts';
-import * as log from '../../../../src/host/log.ts';
+import * as log from '../../../../src/host/log/log.ts';
 import { commandLine, Desk, type RanBytes } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { diagnoseEndpointTypo } from '../../../../src/commands/cli/explain.ts';
+import { diagnoseEndpointTypo } from '../../../../src/commands/cli/explain-error.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { top } from '../../../support/member.ts';

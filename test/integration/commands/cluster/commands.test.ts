@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import { completeMemberRemovalRecord, readRemovalRecordEndpoints, saveMemberRemovalRecord, readMemberRemovalRecord } from '../../../../src/commands/cluster/removal-note.ts';
-import { formatMemberStartCommands } from '../../../../src/commands/text/start-lines.ts';
+import { completeMemberRemovalRecord, readRemovalRecordEndpoints, saveMemberRemovalRecord, readMemberRemovalRecord } from '../../../../src/commands/cluster/removal-record.ts';
+import { formatMemberStartCommands } from '../../../../src/commands/text/start-commands.ts';
 import { renderTopLines } from '../../../../src/commands/cluster/top/view.ts';
 import { commandLine, Desk } from '../../../support/command-line.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';

@@ -7,7 +7,7 @@ import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { type ClusterLoad, ClusterLoadSampler } from '../../../../src/commands/cluster/top/readings.ts';
+import { type ClusterLoad, ClusterLoadSampler } from '../../../../src/ops/top/load-sampler.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, replace } from '../../../support/command-line.ts';
 import { nobody } from '../../../support/nobody.ts';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
-import { Session } from '../../../../src/client/session.ts';
+import { Session } from '../../../../src/client/concurrency/session.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 

@@ -6,7 +6,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it, vi } from 'vitest';
 import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import { forEachHistoryEvent, type KeyChange } from '../../../../src/client/key-history.ts';
+import { forEachHistoryEvent, type KeyChange } from '../../../../src/bulk/key-history.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { random } from '../../../support/random.ts';

@@ -8,13 +8,13 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { runChildCommand } from '../../../../src/commands/process/child.ts';
 import { formatListenError, notifySystemdReady, addressInUseMessage, parseTcpAddress } from '../../../../src/commands/process/daemon.ts';
-import { formatIoError } from '../../../../src/commands/process/io-text.ts';
+import { formatIoError } from '../../../../src/base/text/io-error.ts';
 import { formatToolLogLine } from '../../../../src/commands/process/log-line.ts';
 import { askPassword } from '../../../../src/commands/process/password.ts';
 import { byteExactCommand, readRawEnv } from '../../../../src/commands/process/raw-arguments.ts';
 import { waitForAbort, removeSignalHandlers, createStopSignal } from '../../../../src/commands/process/signals.ts';
-import { resolveAtomicWriteTarget } from '../../../../src/commands/process/whole-file.ts';
-import { bytesToArgument } from '../../../../src/commands/text/quote.ts';
+import { resolveAtomicWriteTarget } from '../../../../src/commands/process/atomic-write-target.ts';
+import { bytesToArgument } from '../../../../src/base/text/quote.ts';
 import { freshInput, replace } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 

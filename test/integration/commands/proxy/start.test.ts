@@ -8,7 +8,7 @@ import type { CommandInvocation } from '../../../../src/commands/cli/invocation.
 import { gatewayCommand, grpcProxyCommand } from '../../../../src/commands/proxy/commands.ts';
 import { startGateway } from '../../../../src/commands/proxy/gateway-start.ts';
 import { startGrpcProxy } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
-import * as hostLog from '../../../../src/host/log.ts';
+import * as hostLog from '../../../../src/host/log/log.ts';
 import * as hostProcess from '../../../../src/host/process.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Authority } from '../../../support/certificates.ts';

@@ -1,7 +1,7 @@
 // How members find each other by a token: who is in, in which order, and who comes too late.
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { discoverCluster, DiscoveryError } from '../../../../src/commands/server/discovery.ts';
+import { discoverCluster, DiscoveryError } from '../../../../src/ops/join/discovery.ts';
 import { discoveryClientOptions } from '../../../../src/commands/server/discovery-client.ts';
 import type { ServerConfig, TokenDiscoveryConfig } from '../../../../src/server/config/config.ts';
 import { formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';

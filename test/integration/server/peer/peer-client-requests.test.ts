@@ -4,7 +4,7 @@ import { type AddressInfo, createServer as createNetServer, type LookupFunction,
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type PeerHttpResponse, type PeerRequestOptions, concurrentForwardsMax, PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { forwardLeaseRenew, forwardLeaseTimeToLive } from '../../../../src/server/peer/questions.ts';
+import { forwardLeaseRenew, forwardLeaseTimeToLive } from '../../../../src/server/peer/peer-requests.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 

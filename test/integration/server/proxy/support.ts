@@ -3,7 +3,7 @@ import { startMember, type EmbeddedMember } from '../../../../src/server/embed.t
 import { Client } from '../../../../src/client/client.ts';
 import type { ClientOptions } from '../../../../src/client/options.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { processMetricReaders } from '../../../../src/host/process-figures.ts';
+import { processMetricReaders } from '../../../../src/host/process-metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { GrpcProxy, type GrpcProxyOptions } from '../../../../src/server/proxy/grpc-proxy.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Maintenance, methods, Watch, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { authorizeRpc, assertHasAuthRule, rpcAuthRequirement } from '../../../../src/server/auth/rules.ts';
+import { authorizeRpc, assertHasAuthRule, rpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Record as RecordCodec } from '../../../../src/api/gen/walpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { RealDisk } from '../../../../src/host/real-disk.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { openWalAtNewestSnapshot } from '../../../../src/server/snap/recover.ts';
 import { Snapshotter, encodeSnapshotFile } from '../../../../src/server/snap/snapshotter.ts';
 import { WalRecordType } from '../../../../src/server/wal/format.ts';

@@ -1,6 +1,6 @@
 // Where the records of a segment end, when much lies behind them.
 import { describe, expect, it } from 'vitest';
-import { RealDisk } from '../../../../src/host/real-disk.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';
 import { scratch } from '../../../support/member.ts';

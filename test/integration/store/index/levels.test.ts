@@ -8,7 +8,7 @@ import { firstKeyIndexPosition, type IndexRoots, KeyIndex, type IndexVersionWith
 import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import { IndexPageStore, type IndexPageTable } from '../../../../src/store/index/page-store.ts';
 import { verifyIndexPageOwnership } from '../../../../src/store/index/verify-pages.ts';
-import { IndexBulkLoader } from '../../../../src/store/revlog/index-load.ts';
+import { IndexBulkLoader } from '../../../../src/store/revlog/checkpoint/index-bulk-loader.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 
 const path = '/index.pages';

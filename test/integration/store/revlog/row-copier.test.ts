@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { encodeRowRecord, recordHeaderBytes, rowRecordBytes, rowValue } from '../../../../src/store/revlog/format.ts';
 import { rowCopierInputBytes, WasmRowCopier } from '../../../../src/store/revlog/row-copier.ts';
-import { RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 
 const top = join(import.meta.dirname, '../../../..');
 const random = new SeededRandom(7);

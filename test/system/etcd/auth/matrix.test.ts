@@ -3,7 +3,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
-import { rpcAuthRequirement } from '../../../../src/server/auth/rules.ts';
+import { rpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';

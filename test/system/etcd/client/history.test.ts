@@ -1,7 +1,7 @@
 // The commands that read history, against real etcd releases.
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.ts';
-import { etcdHistoryRevisionsMax, readKeyHistory } from '../../../../src/client/key-history.ts';
+import { etcdHistoryRevisionsMax, readKeyHistory } from '../../../../src/bulk/key-history.ts';
 import { command, type Ran, reference, run } from '../../../support/member.ts';
 import { releases, startRelease } from './releases.ts';
 

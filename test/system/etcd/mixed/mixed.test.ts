@@ -1,7 +1,7 @@
 // Members of tsetcd and of a real etcd in one cluster: how a user moves from one to the other, one member at a time.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { op, rpc } from '../../../../src/client/index.ts';
-import { fetchRevisionTimesAndUsers } from '../../../../src/client/written.ts';
+import { fetchRevisionTimesAndUsers } from '../../../../src/client/revision-metadata.ts';
 import { type Kind, ProcessCluster } from '../../../support/cluster.ts';
 import { type MemberProcess, reference } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';

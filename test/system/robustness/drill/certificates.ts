@@ -1,5 +1,5 @@
 /** The certificates of a drill's cluster, made without openssl: a process for each would take longer than the drill. */
-import { type IssuedCertificate, issueCertificate, createCa, type CertificatePurpose } from '../../../../src/commands/cert/certificates.ts';
+import { type IssuedCertificate, issueCertificate, createCa, type CertificatePurpose } from '../../../../src/ops/certificates.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 

@@ -11,9 +11,9 @@ export const faults = [
     commands: 'rescue',
     shows: /a rescue goes on while the cluster serves/,
     changes: [
-      ['src/commands/util/rescue.ts', "if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;", 'return;'],
-      ['src/commands/util/rescue.ts', 'if (serving !== undefined)', "if (serving?.status !== undefined && serving.endpoint !== '')"],
-      ['src/commands/util/rescue.ts', 'endpoints: isNamed ? options.endpoints.filter((e) => e !== nowhere) : []', 'endpoints: []'],
+      ['src/commands/cluster/rescue.ts', "if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;", 'return;'],
+      ['src/commands/cluster/rescue.ts', 'if (serving !== undefined)', "if (serving?.status !== undefined && serving.endpoint !== '')"],
+      ['src/commands/cluster/rescue.ts', 'endpoints: isNamed ? options.endpoints.filter((e) => e !== nowhere) : []', 'endpoints: []'],
     ],
   },
   {
@@ -23,7 +23,7 @@ export const faults = [
     shows: /replace takes the url/,
     changes: [
       [
-        'src/commands/cluster/replace-plan.ts',
+        'src/ops/replace-plan.ts',
         "if (next !== undefined && next.name !== '' && next.name !== this.name)",
         "if (next !== undefined && next.name === '' && next.name !== '')",
       ],
@@ -34,7 +34,7 @@ export const faults = [
     about: 'two members of one name',
     commands: 'replaceMember',
     shows: /replace takes the name/,
-    changes: [['src/commands/cluster/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)']],
+    changes: [['src/ops/replace-plan.ts', 'if (namesake !== undefined)', 'if (namesake !== undefined && namesake === old)']],
   },
   {
     name: 'replace-takes-unreachable-for-dead',
@@ -43,7 +43,7 @@ export const faults = [
     shows: /before its successor was there/,
     changes: [
       [
-        'src/commands/cluster/replace-plan.ts',
+        'src/ops/replace-plan.ts',
         'old !== undefined && (old.takesPart === false || old.learner)',
         "old !== undefined && old.presence !== 'serves'",
       ],
@@ -55,9 +55,9 @@ export const faults = [
     commands: 'backup',
     shows: /a backup ends with revision/,
     changes: [
-      ['src/commands/backup/members.ts', 'Number(leader === 0n) * 4 + ', ''],
-      ['src/commands/backup/members.ts', '|| revision(b.m) - revision(a.m)', ''],
-      ['src/commands/backup/members.ts', 'if (status.leader === 0n) return false;', 'if (timeoutMs > 0) return true;'],
+      ['src/backup/snapshot-source.ts', 'Number(leader === 0n) * 4 + ', ''],
+      ['src/backup/snapshot-source.ts', '|| revision(b.m) - revision(a.m)', ''],
+      ['src/backup/snapshot-source.ts', 'if (status.leader === 0n) return false;', 'if (timeoutMs > 0) return true;'],
     ],
   },
   {
@@ -65,7 +65,7 @@ export const faults = [
     about: 'a member that answers and knows no leader counts as one that serves',
     commands: 'doctor',
     shows: /take no part|in truth/,
-    changes: [['src/client/presence.ts', "return as('cut-off', false, 'it knows no leader')", "return as('serves', true, '')"]],
+    changes: [['src/client/health/presence.ts', "return as('cut-off', false, 'it knows no leader')", "return as('serves', true, '')"]],
   },
   {
     name: 'doctor-takes-unreachable-for-dead',
@@ -73,7 +73,7 @@ export const faults = [
     commands: 'doctor',
     shows: /takes no writes that does/,
     changes: [
-      ['src/client/presence.ts', "if (seen === true) return as('unreachable', true,", "if (seen === true) return as('gone', false,"],
+      ['src/client/health/presence.ts', "if (seen === true) return as('unreachable', true,", "if (seen === true) return as('gone', false,"],
     ],
   },
   {
@@ -82,7 +82,7 @@ export const faults = [
     commands: 'doctor',
     shows: /advises to give up members/,
     changes: [
-      ['src/commands/cluster/doctor/member-rules.ts', 'yield mayLeadElsewhere(c)', 'yield mayLeadElsewhere(c) && c.met.length === 0'],
+      ['src/ops/doctor/member-rules.ts', 'yield mayLeadElsewhere(c)', 'yield mayLeadElsewhere(c) && c.met.length === 0'],
     ],
   },
   {
@@ -90,7 +90,7 @@ export const faults = [
     about: 'a second member that is only tried for a moment ends all writes',
     commands: 'joinForAMoment',
     shows: /could fail before|takes no writes/,
-    changes: [['src/commands/server/join.ts', 'const provenMs = 30_000;', 'const provenMs = 0;']],
+    changes: [['src/ops/join/join.ts', 'const provenMs = 30_000;', 'const provenMs = 0;']],
   },
   {
     name: 'protected-cluster-takes-a-voter',
@@ -112,7 +112,7 @@ export const faults = [
     shows: /doctor cannot log in/,
     changes: [
       [
-        'src/commands/cluster/doctor/look.ts',
+        'src/ops/doctor/collect-facts.ts',
         'await signIn(options.client, options.lookMs)',
         "await signIn(typeof password === 'function' ? { ...options.client, password: 'function' } : options.client, options.lookMs)",
       ],
@@ -123,7 +123,7 @@ export const faults = [
     about: 'remedies of doctor end in --endpoints, which is refused where ETCDCTL_ENDPOINTS is set',
     commands: 'doctor',
     shows: /cannot be pasted/,
-    changes: [['src/commands/cluster/doctor/remedy-line.ts', 'place !== undefined && byVariable', "place === '' && byVariable"]],
+    changes: [['src/commands/cluster/remedy-command.ts', 'place !== undefined && byVariable', "place === '' && byVariable"]],
   },
   {
     name: 'rescue-keeps-the-first-copy',
@@ -132,7 +132,7 @@ export const faults = [
     shows: /shows m\d as it was, and it does not/,
     changes: [
       [
-        'src/server/offline/kept-copy.ts',
+        'src/server/offline/rescue-copy.ts',
         'const kept = copyBefore(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));',
         'const kept = disk.stat(wanted) === undefined ? undefined : { copy: wanted };',
       ],
@@ -143,7 +143,7 @@ export const faults = [
     about: 'doctor blames member 0 where nobody can tell whose data is wrong',
     commands: 'doctor',
     shows: /blames a member 0/,
-    changes: [['src/commands/cluster/doctor/member-rules.ts', 'if (id === 0n)', 'if (id < 0n)']],
+    changes: [['src/ops/doctor/member-rules.ts', 'if (id === 0n)', 'if (id < 0n)']],
   },
   {
     name: 'replace-forgets-the-others',
@@ -157,7 +157,7 @@ export const faults = [
     shows: /advises to add a voter/,
     changes: [
       [
-        'src/commands/cluster/doctor/member-rules.ts',
+        'src/ops/doctor/member-rules.ts',
         "'start one more with server --join: it has no vote until it has caught up'",
         "c.command('member add NAME --peer-urls=URL')",
       ],
@@ -169,7 +169,7 @@ export const faults = [
     commands: 'replaceMember',
     shows: /does not put a new disk/,
     changes: [
-      ['src/commands/cluster/replace-plan.ts', 'if (old === undefined || was?.mayLive !== true) return;', 'if (old === undefined) return;'],
+      ['src/ops/replace-plan.ts', 'if (old === undefined || was?.mayLive !== true) return;', 'if (old === undefined) return;'],
     ],
   },
   {
@@ -179,7 +179,7 @@ export const faults = [
     shows: /certificates which members show each other/,
     changes: [
       [
-        'src/commands/cluster/doctor/look.ts',
+        'src/ops/doctor/collect-facts.ts',
         'const urls = new Set(members.flatMap((m) => m.peerURLs));',
         "const urls = new Set(members.flatMap((m) => m.peerURLs).filter((url) => url.startsWith('http:')));",
       ],

@@ -1,7 +1,7 @@
 /** Parts of a member that start no thread of their own: a drill starts several members a second, and has no use for their speed. */
 import type { DiskThread } from '../../../../src/base/disk.ts';
 import { runPasswordJob } from '../../../../src/host/password-jobs.ts';
-import { RealDisk } from '../../../../src/host/real-disk.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
 
 /** Node's own few threads do the writing of all members. */

@@ -1,6 +1,6 @@
 // Flags and command look-up as etcd's tools have them, texts included.
 import { describe, expect, it } from 'vitest';
-import { findCommand, suggestCommandNames, UnknownCommand } from '../../../../src/commands/cli/find.ts';
+import { findCommand, suggestCommandNames, UnknownCommand } from '../../../../src/commands/cli/find-command.ts';
 import { FlagError, ParsedFlags, HelpRequested } from '../../../../src/commands/cli/flags.ts';
 import { globalFlags } from '../../../../src/commands/cli/globals.ts';
 import type { CommandSpec, FlagSpec } from '../../../../src/commands/cli/spec.ts';

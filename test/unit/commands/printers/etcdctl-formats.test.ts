@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { AuthRoleAddResponse, MemberAddResponse, RangeResponse, ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
-import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/kinds.ts';
+import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
 import { makePrinter, type PrintOptions } from '../../../../src/commands/printers/printer.ts';
 import { written, type Written } from '../written.ts';
 

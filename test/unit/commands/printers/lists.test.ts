@@ -1,6 +1,6 @@
 // Everything that lists, in the formats that are our own: csv, grid, jsonl and yaml.
 import { afterEach, describe, expect, it } from 'vitest';
-import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/kinds.ts';
+import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
 import { makePrinter, type PrintOptions } from '../../../../src/commands/printers/printer.ts';
 import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef } from '../../../../src/api/gen/methods.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { explainConfig } from '../../../../src/commands/server/check-config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
-import { parseConfigYaml } from '../../../../src/server/config/yaml-text.ts';
+import { parseConfigYaml } from '../../../../src/server/config/config-yaml.ts';
 
 function explain(argv: readonly string[], env: Record<string, string> = {}, file = ''): string {
   const options = readServerOptions({ argv, env, readFile: () => file, parseYaml: parseConfigYaml });

@@ -13,7 +13,7 @@ import { BackendQuota } from '../../../../src/server/apply/quota.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../../../src/api/proposal.ts';
 import { BucketAuthStore } from '../../../../src/server/auth/bucket-auth-store.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
-import { authorizeRpc } from '../../../../src/server/auth/rules.ts';
+import { authorizeRpc } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
 import { Lessor } from '../../../../src/server/lease/lessor.ts';
 import { ClusterMembership } from '../../../../src/server/membership/cluster.ts';

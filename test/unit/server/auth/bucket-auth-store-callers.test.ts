@@ -6,7 +6,7 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { BucketAuthStore, type BucketAuthStoreOptions } from '../../../../src/server/auth/bucket-auth-store.ts';
-import type { TokenProvider } from '../../../../src/server/auth/tokens.ts';
+import type { TokenProvider } from '../../../../src/server/auth/token-provider.ts';
 import { plainHasher } from '../apply/mini-member.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 

@@ -8,7 +8,7 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import type { AuthInfo, RaftRequest } from '../../../../src/api/proposal.ts';
 import { BucketAuthStore, type BucketAuthStoreOptions } from '../../../../src/server/auth/bucket-auth-store.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
-import type { TokenProvider } from '../../../../src/server/auth/tokens.ts';
+import type { TokenProvider } from '../../../../src/server/auth/token-provider.ts';
 import { MiniMember, plainHasher } from '../apply/mini-member.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 

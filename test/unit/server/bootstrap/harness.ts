@@ -10,7 +10,7 @@ import { buildServerConfig } from '../../../../src/server/config/build-config.ts
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { type RunningServer, type ServerOptions, startServer } from '../../../../src/server/server.ts';
-import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
+import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
 
 export const clock = new RealClock();
 

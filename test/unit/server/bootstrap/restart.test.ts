@@ -7,7 +7,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import type { Entry, HardState, SnapshotMetadata } from '../../../../src/raft/types.ts';
 import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
-import { PeerUrlComparer } from '../../../../src/server/bootstrap/same-urls.ts';
+import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';

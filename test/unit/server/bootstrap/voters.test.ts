@@ -4,7 +4,7 @@ import { rpc } from '../../../../src/client/index.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
-import { migrateFromEtcd } from '../../../../src/server/offline/move.ts';
+import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { migrateStorageVersion } from '../../../../src/server/offline/storage-version.ts';
 import { openAt, toolOn } from '../offline/harness.ts';
 import { clock, keptLog, type Member, startOn } from './harness.ts';

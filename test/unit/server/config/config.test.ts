@@ -5,7 +5,7 @@ import { serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 import { ConfigError } from '../../../../src/server/config/config-error.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { parseConfigYaml } from '../../../../src/server/config/yaml-text.ts';
+import { parseConfigYaml } from '../../../../src/server/config/config-yaml.ts';
 import { serverHelpText } from '../../../../src/server/config/usage.ts';
 
 interface Given {

@@ -1,6 +1,6 @@
 // Texts as Go's strconv, time and net/url take them, or refuse them, in their words.
 import { describe, expect, it } from 'vitest';
-import { parseGoBool } from '../../../../src/base/strconv.ts';
+import { parseGoBool } from '../../../../src/base/text/strconv.ts';
 import { type ServerFlagDef, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 import { formatServerFlagValue, type ServerFlagValue, parseFlagValue, parseCompactionRetention, parseUrlListFlag } from '../../../../src/server/config/flag-values.ts';
 

@@ -5,7 +5,7 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { StateType } from '../../../../src/raft/machine.ts';
 import type { LeaseInfo } from '../../../../src/server/consensus/facade.ts';
-import { LeaderTracker } from '../../../../src/server/consensus/leadership.ts';
+import { LeaderTracker } from '../../../../src/server/consensus/leader-tracker.ts';
 import { LeaseRequestRouter, type LeaseRequestRouterOptions } from '../../../../src/server/consensus/lease-requests.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

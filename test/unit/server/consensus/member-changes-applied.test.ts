@@ -7,7 +7,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { StateType } from '../../../../src/raft/machine.ts';
 import { type ConfChange, ConfChangeType, type Entry } from '../../../../src/raft/types.ts';
 import type { MemberChangeCallback } from '../../../../src/server/consensus/facade.ts';
-import { LeaderTracker } from '../../../../src/server/consensus/leadership.ts';
+import { LeaderTracker } from '../../../../src/server/consensus/leader-tracker.ts';
 import { MembershipChanger, type MembershipChangerOptions } from '../../../../src/server/consensus/member-changes.ts';
 import { ClusterMembership, type ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { computeMemberId } from '../../../../src/server/membership/ids.ts';

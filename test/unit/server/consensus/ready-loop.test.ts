@@ -10,7 +10,7 @@ import { nullPeerTransport } from '../../../../src/server/consensus/peer-transpo
 import { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
 import { ReadyLoop, type ReadyLoopHooks } from '../../../../src/server/consensus/ready-loop.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
-import type { DurableRaftLog } from '../../../../src/server/consensus/durable.ts';
+import type { DurableRaftLog } from '../../../../src/server/consensus/raft-storage.ts';
 
 const entry = (Index: number, Term = 1): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(1) });
 const message = (type: number): Message => ({ type, to: 2n, from: 1n }) as Message;

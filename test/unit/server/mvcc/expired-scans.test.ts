@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import type { RowScan } from '../../../../src/store/backend.ts';
-import { SnapshotExpiredError } from '../../../../src/store/revlog/log-scan.ts';
+import { SnapshotExpiredError } from '../../../../src/store/revlog/recovery/log-scan.ts';
 import { eventText, everything, Harness, rangeText, watchOptions } from './harness.ts';
 
 function filled(): Harness {

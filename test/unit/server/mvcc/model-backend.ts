@@ -4,7 +4,7 @@
  * With `journal` it also models power loss: everything that changes it is written down, a commit marks how much is durable, and `crash`
  * gives the backend that a restart would find.
  */
-import { framedRowBytes, type RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { framedRowBytes, type RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { versionBatchMax, type VersionList } from '../../../../src/store/version-list.ts';
 import { compareBytes, copyBytes, latin1ToBytes, bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';

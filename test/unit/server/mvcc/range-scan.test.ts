@@ -4,11 +4,11 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { RangeCountCache, countCacheGroupsMax } from '../../../../src/server/mvcc/count-cache.ts';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { LazyRangeRows } from '../../../../src/server/mvcc/unread-rows.ts';
+import { LazyRangeRows } from '../../../../src/server/mvcc/lazy-range-rows.ts';
 import { RangeScan } from '../../../../src/server/mvcc/range-scan.ts';
-import { ReadRevisionPins } from '../../../../src/server/mvcc/reader-pins.ts';
-import { TimeSliceBudget } from '../../../../src/server/mvcc/slices.ts';
-import type { RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { ReadRevisionPins } from '../../../../src/server/mvcc/revision-pins.ts';
+import { TimeSliceBudget } from '../../../../src/server/mvcc/time-slices.ts';
+import type { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { bytes, decodeKv, Harness, keyRange } from './harness.ts';
 import { ListModel } from './list-model.ts';
 

@@ -1,6 +1,6 @@
 // Revisions that are written, or told of, in several turns, and what a receiver does while it is told.
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { pendingWatchBytesMax, pendingWatchChangesMax } from '../../../../src/server/mvcc/announcer.ts';
+import { pendingWatchBytesMax, pendingWatchChangesMax } from '../../../../src/server/mvcc/watch-notifier.ts';
 import { victimRetryMs, pendingProgressRequestsMax } from '../../../../src/server/mvcc/watch-hub.ts';
 import type { WatchStream } from '../../../../src/server/mvcc/watch-stream.ts';
 import { bytes, eventText, everything, Harness, keyRange, watchOptions } from './harness.ts';

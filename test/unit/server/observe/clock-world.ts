@@ -7,8 +7,8 @@ import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { Clock, SystemUptime, Timer } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { RevisionTimes } from '../../../../src/server/observe/revision-times.ts';
-import { RevisionTimesSync, type RevisionTimesSyncOptions } from '../../../../src/server/observe/times-upkeep.ts';
+import { RevisionTimes } from '../../../../src/server/times/revision-times.ts';
+import { RevisionTimesSync, type RevisionTimesSyncOptions } from '../../../../src/server/times/revision-times-sync.ts';
 import { random } from '../../../support/random.ts';
 
 const epochMs = 1_700_000_000_000;

@@ -5,7 +5,7 @@ import type { Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { type DataDirPaths, resolveDataDirPaths, UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
-import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { etcdAt } from './etcd-dir.ts';
 import { load, openAt, put, store, toolOn } from './harness.ts';

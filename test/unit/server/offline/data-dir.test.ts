@@ -9,7 +9,7 @@ import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database
 import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
-import { migrateFromEtcd, migrateToEtcd, readRaftState } from '../../../../src/server/offline/move.ts';
+import { migrateFromEtcd, migrateToEtcd, readRaftState } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
 import { migrateStorageVersion, parseTargetVersion } from '../../../../src/server/offline/storage-version.ts';

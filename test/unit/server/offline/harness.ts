@@ -7,7 +7,7 @@ import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
 import type { SnapshotRestoreOptions } from '../../../../src/server/offline/restore.ts';
-import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';

@@ -7,7 +7,7 @@ import { formatIdAsHex, computeMemberId } from '../../../../src/server/membershi
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
 import { encodeV2StoreSnapshot } from '../../../../src/server/membership/v2-snapshot.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
-import type { OfflineToolProgress } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolProgress } from '../../../../src/server/offline/tool-context.ts';
 import { parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { contentOfBackend, load, newDisk, openAt, put, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';

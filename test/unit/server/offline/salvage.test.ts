@@ -2,11 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
-import { migrateFromEtcd, migrateToEtcd } from '../../../../src/server/offline/move.ts';
+import { migrateFromEtcd, migrateToEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { SkippedCorruptionReporter } from '../../../../src/server/offline/salvage.ts';
 import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
-import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { trailerRecordBytes } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, openBackend } from '../../../../src/store/revlog/log-backend.ts';

@@ -8,14 +8,14 @@ import { checkSnapshotRestorable } from '../../../../src/server/offline/check-sn
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { toOfflineToolError, formatDiskError, OfflineToolError } from '../../../../src/server/offline/errors.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
-import { migrateFromEtcd, migrateToEtcd } from '../../../../src/server/offline/move.ts';
+import { migrateFromEtcd, migrateToEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { stripTrailingSlashes } from '../../../../src/server/bootstrap/data-dir.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { readSnapshotFileLayout, verifySnapshotDigest } from '../../../../src/server/offline/snapshot-file.ts';
 import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-status.ts';
 import { migrateStorageVersion } from '../../../../src/server/offline/storage-version.ts';
 import { forceSingleMemberCluster, readSurvivingMember } from '../../../../src/server/offline/survivor.ts';
-import type { OfflineToolContext } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { parentDirPath } from '../../../../src/store/files.ts';
 import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';

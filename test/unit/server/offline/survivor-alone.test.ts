@@ -4,7 +4,7 @@ import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import type { DiskFile, FileOpenOptions } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { measureRescueCopySpace } from '../../../../src/server/offline/kept-copy.ts';
+import { measureRescueCopySpace } from '../../../../src/server/offline/rescue-copy.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { forceSingleMemberCluster, readSurvivingMember } from '../../../../src/server/offline/survivor.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';

@@ -4,7 +4,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
-import type { OfflineToolProgress } from '../../../../src/server/offline/tool.ts';
+import type { OfflineToolProgress } from '../../../../src/server/offline/tool-context.ts';
 import { writeStoreAsBoltFile } from '../../../../src/server/offline/write-bolt.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { compareMajorMinorStrings, peerIdentityHeaders, parseHexMemberId, checkPeerCompatibility, versionSupportsStreams } from '../../../../src/server/peer/compatibility.ts';
-import { parseMembersResponse, parsePeerVersion } from '../../../../src/server/peer/questions.ts';
+import { parseMembersResponse, parsePeerVersion } from '../../../../src/server/peer/peer-requests.ts';
 
 const own = {
   memberId: 0x898903983759efn,

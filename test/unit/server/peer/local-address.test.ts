@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
-import { createPeerNetwork, type PeerNetworkOptions } from '../../../../src/server/peer/peer-side.ts';
+import { createPeerNetwork, type PeerNetworkOptions } from '../../../../src/server/peer/peer-network.ts';
 
 function addressOf(urls: readonly string[], isOn = true): unknown {
   let address: unknown;

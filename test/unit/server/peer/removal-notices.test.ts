@@ -5,7 +5,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { type MemberId, noMemberId } from '../../../../src/raft/types.ts';
 import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
 import { RemovalNoticeHandler } from '../../../../src/server/peer/removal-notices.ts';
-import { DivergedPeers } from '../../../../src/server/peer/split-off.ts';
+import { DivergedPeers } from '../../../../src/server/peer/diverged-peers.ts';
 import { clock } from '../bootstrap/harness.ts';
 
 const voters = (...ids: bigint[]): ClusterMember[] => ids.map((id) => ({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false }));

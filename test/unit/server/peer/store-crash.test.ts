@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { StoreTransferInbox } from '../../../../src/server/peer/store-inbox.ts';
-import { receiveStoreFiles } from '../../../../src/server/peer/store-receiver.ts';
+import { StoreTransferInbox } from '../../../../src/server/peer/snapshot/store-inbox.ts';
+import { receiveStoreFiles } from '../../../../src/server/peer/snapshot/store-receiver.ts';
 import { partialStoreDirName, Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
-import { indexReceivedStore } from '../../../../src/server/start/index-received.ts';
+import { indexReceivedStore } from '../../../../src/server/start/index-received-store.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { compare, open } from '../../store/revlog/harness.ts';

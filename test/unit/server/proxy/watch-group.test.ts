@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
-import { processMetricReaders } from '../../../../src/host/process-figures.ts';
+import { processMetricReaders } from '../../../../src/host/process-metrics.ts';
 import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import {
   broadcastForReceiver,

@@ -4,7 +4,7 @@ import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, formatGrpcStatus } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { processMetricReaders } from '../../../../src/host/process-figures.ts';
+import { processMetricReaders } from '../../../../src/host/process-metrics.ts';
 import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
 import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';

@@ -8,7 +8,7 @@ import { errors } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Timer } from '../../../../src/base/clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { batchingWatchStreamsMax } from '../../../../src/server/services/gathered-events.ts';
+import { batchingWatchStreamsMax } from '../../../../src/server/services/watch-event-batcher.ts';
 import { encodeWatchControlMessage, WatchEventEncoder, encodeLargeDelivery } from '../../../../src/server/services/watch-encoder.ts';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
 import { until } from '../../../support/wait.mjs';

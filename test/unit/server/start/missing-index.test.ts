@@ -4,7 +4,7 @@ import type { Timer } from '../../../../src/base/clock.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { buildMissingIndex, threadedIndexLogBytesMin } from '../../../../src/server/start/missing-index.ts';
-import { checkpointFileName } from '../../../../src/store/revlog/checkpoint.ts';
+import { checkpointFileName } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';
 
 /** A disk with a log of so many bytes, and perhaps the beginning of a checkpoint. */
 function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {

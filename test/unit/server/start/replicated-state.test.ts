@@ -6,7 +6,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { PasswordWorker } from '../../../../src/host/password-worker.ts';
 import { RealRandom } from '../../../../src/host/real-random.ts';
-import { createTokenProvider } from '../../../../src/server/auth/make-tokens.ts';
+import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
 import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options.ts';
 import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
 import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
@@ -15,7 +15,7 @@ import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts'
 import type { ServerOptions } from '../../../../src/server/server.ts';
 import { CurrentStore } from '../../../../src/server/start/current-store.ts';
 import { openReplicatedState, type ReplicatedState } from '../../../../src/server/start/replicated-state.ts';
-import type { CleanupStack } from '../../../../src/server/start/undo.ts';
+import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { configOf } from '../bootstrap/harness.ts';

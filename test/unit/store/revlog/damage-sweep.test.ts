@@ -5,7 +5,7 @@ import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { isRowRecordType, revlogRecordType, rowMainRevision } from '../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { UnmarkedDeadRows } from '../../../../src/store/revlog/unplaced-dead.ts';
+import { UnmarkedDeadRows } from '../../../../src/store/revlog/repair/unmarked-dead-rows.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
 import { kvBytes, open, settle, turns } from './harness.ts';

@@ -5,7 +5,7 @@ import type { Log } from '../../../../src/base/log.ts';
 import type { Disk } from '../../../../src/base/disk.ts';
 import type { SeededRandom } from '../../../../src/base/random.ts';
 import type { Backend, BackendView, BucketName } from '../../../../src/store/backend.ts';
-import { RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { type SegmentScanWorker, SegmentScanner } from '../../../../src/store/revlog/segment-rows.ts';

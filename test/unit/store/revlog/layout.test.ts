@@ -1,7 +1,7 @@
 // An index whose pages another version wrote is not read: its checksums fit, its meaning does not.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
+import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle } from './harness.ts';
 

@@ -9,7 +9,7 @@ import type { ConfState, MemberId } from '../../../../src/raft/types.ts';
 import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
-import { SnapshotExpiredError } from '../../../../src/store/revlog/log-scan.ts';
+import { SnapshotExpiredError } from '../../../../src/store/revlog/recovery/log-scan.ts';
 import { BackendFormatError } from '../../../../src/store/revlog/log-backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';

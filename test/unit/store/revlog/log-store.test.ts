@@ -6,7 +6,7 @@ import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { encodeSegmentHeader, encodeRowRecord, rowValue } from '../../../../src/store/revlog/format.ts';
 import { LogSegmentFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';
 import { SegmentStore } from '../../../../src/store/revlog/log-store.ts';
-import { RangeRowCollector } from '../../../../src/store/row-gather.ts';
+import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { VersionList, versionBatchMax } from '../../../../src/store/version-list.ts';
 import { headerOf, MadeLog, makeLog, type Row } from './made-log.ts';
 

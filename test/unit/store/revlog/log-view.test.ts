@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type BucketName } from '../../../../src/store/backend.ts';
 import { bucketNameToNumber } from '../../../../src/store/bucket-numbers.ts';
-import type { LogScan, LogSnapshot } from '../../../../src/store/revlog/log-scan.ts';
+import type { LogScan, LogSnapshot } from '../../../../src/store/revlog/recovery/log-scan.ts';
 import { LogBackendView, type BucketEntrySource } from '../../../../src/store/revlog/log-view.ts';
 import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from '../../../../src/store/revlog/meta.ts';
 

@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
-import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint.ts';
+import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { filesOf } from '../../../support/stored-stores.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

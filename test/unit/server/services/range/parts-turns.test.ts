@@ -1,8 +1,8 @@
 // Answers in parts take turns: each has two milliseconds, all together four in one turn of the loop, and one whose client is slow waits for it.
 import { beforeEach, expect, it } from 'vitest';
-import type { LazyRangeRows } from '../../../../../src/server/mvcc/unread-rows.ts';
+import type { LazyRangeRows } from '../../../../../src/server/mvcc/lazy-range-rows.ts';
 import type { ServiceContext } from '../../../../../src/server/services/context.ts';
-import { ChunkedRangeSender } from '../../../../../src/server/services/range/sent-in-parts.ts';
+import { ChunkedRangeSender } from '../../../../../src/server/services/range/chunked-range-sender.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;

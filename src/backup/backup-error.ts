@@ -1,0 +1,20 @@
+import { formatIoError } from '../base/text/io-error.ts';
+
+/** An error while making, finding or reading a backup, with a message for the user. */
+export class BackupError extends Error {
+  /** @param remedy  what the user can do */
+  constructor(what: string, remedy?: string, options?: ErrorOptions) {
+    super(remedy === undefined ? what : `${what}; ${remedy}`, options);
+    this.name = 'BackupError';
+  }
+}
+
+/**
+ * Describes the error of an operation on a place. @throws the error itself if neither the place nor
+ * the operating system caused it
+ */
+export function describeStorageError(error: unknown): string {
+  if (error instanceof BackupError) return error.message;
+  if (typeof (Object(error) as NodeJS.ErrnoException).code !== 'string') throw error;
+  return formatIoError(error);
+}

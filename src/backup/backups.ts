@@ -1,0 +1,49 @@
+/** Everything that the backup commands use. Loaded only when one of them runs. */
+import type { Disk } from '../base/disk.ts';
+import { DirectoryStorage } from './storage/directory-storage.ts';
+import type { BackupStorage, StorageTransferProgress } from './storage/storage.ts';
+
+export { AgeEncryption, isAgeText, isNativeAgeRecipient } from './crypto/age-file.ts';
+export { BackupError, describeStorageError } from './backup-error.ts';
+export { type Manifest, normalizeBackupName, readManifestByName, readBackupCatalog, removeBackup, wasBackupRemoved, findBackupsWithoutManifest } from './catalog.ts';
+export { verifyBackupChains, describeOrphanedChains } from './continuous/verify-chains.ts';
+export { planChainRetention } from './retention/chain-retention.ts';
+export { findChainsMissingManifest } from './continuous/chain.ts';
+export { findRecoveryWindows, formatRecoveryWindow } from './restore/recovery-windows.ts';
+export {
+  verifyBackupContent,
+  verifyAgainstManifest,
+  mergeBackupContent,
+  FullBackupCache,
+  openBackup,
+  ManifestMismatchError,
+  FullBackupCorruptError,
+  attachFullBackup,
+} from './differential/backup-file.ts';
+export { isFullBackupNeeded, filterRemovableBackups } from './differential/full-backup.ts';
+export { rebuildManifest } from './rebuild-manifest.ts';
+export { type RetentionRule, expiredBackups, parseRetentionRules, expiredButUncoveredBackups } from './retention/retention.ts';
+export { DecryptionKeyRing } from './crypto/key-ring.ts';
+export { clockSkewWarningMs, hashBackupFile, makeBackup, BaseMismatch } from './take-backup.ts';
+export { withDisplayPath, overlayFileOnDisk } from './file-overlay.ts';
+export { BackupSecretKey } from './crypto/encrypted-file.ts';
+export { Fingerprinter } from './lineage/fingerprint.ts';
+
+export interface BackupStorageOptions {
+  readonly disk: Disk;
+  /** Creates the folder if it does not exist. */
+  readonly make: boolean;
+  /** URL of the S3 service; if empty, the environment decides. */
+  readonly s3Endpoint: string;
+  readonly env: NodeJS.ProcessEnv;
+  /** Cancels requests to a bucket. */
+  readonly stop: AbortSignal | undefined;
+  readonly progress?: StorageTransferProgress;
+}
+
+/** @throws BackupError */
+export async function openBackupStorage(name: string, options: BackupStorageOptions): Promise<BackupStorage> {
+  if (!name.startsWith('s3://')) return new DirectoryStorage(name, options.disk, options.make);
+  const [{ S3Storage }, { resolveS3Settings }] = await Promise.all([import('./storage/s3/s3-storage.ts'), import('./storage/s3/s3-settings.ts')]);
+  return new S3Storage(name, resolveS3Settings(name, options.s3Endpoint, options.env), options.disk, options);
+}

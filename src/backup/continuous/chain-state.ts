@@ -1,0 +1,78 @@
+/**
+ * The state of a line, which another run needs to continue it. Each piece contains the state at its
+ * end. The newest state is also in a separate file, which is updated even without changes. So a
+ * restore knows that nothing is missing in a quiet period:
+ *
+ *   etcd-0a1b2c3d.line
+ */
+import { hostname } from 'node:os';
+import { BackupError } from '../backup-error.ts';
+import type { ObservedCompaction } from './compactions.ts';
+import type { ChainTailChecksums } from './tail-checksums.ts';
+
+const formatVersion = 1;
+
+export interface BackupChainState {
+  readonly format: typeof formatVersion;
+  /** Hexadecimal. */
+  readonly clusterId: string;
+  /** Name of the machine that writes the line. */
+  readonly host: string;
+  /** The place has all changes up to this revision, and up to this time. */
+  readonly revision: number;
+  readonly timeMs: number;
+  /** Checksums of the last revisions (`tail-checksums.ts`). */
+  readonly tail: readonly string[];
+  /**
+   * Number of raft entries that did not change the store's revision. It only grows, and starts
+   * again in a restored cluster.
+   */
+  readonly idle: number;
+  /** `fetchAuthRevision` at the last base. Absent if the cluster does not report it (etcd 3.4). */
+  readonly access?: number | undefined;
+  /** The last known compaction. If no change has followed it, no piece has its record yet. */
+  readonly compaction?: ObservedCompaction | undefined;
+  readonly keyId?: string;
+  readonly recipients?: readonly string[];
+  /**
+   * The line's last bases. If the entry of one is made again, this shows which line it belongs to.
+   * Only in the line's own file.
+   */
+  readonly bases?: readonly string[];
+  /** SHA-256 of bases by name: another file under the name of a base does not belong to the line. */
+  readonly sums?: Readonly<Record<string, string>>;
+  /** Why the run does not get later changes. Only in the line's own file. */
+  readonly fault?: string | undefined;
+}
+
+export function buildChainState(
+  tail: ChainTailChecksums,
+  sealed: boolean,
+  rest: Pick<BackupChainState, 'clusterId' | 'idle' | 'timeMs' | 'access' | 'compaction'>,
+): BackupChainState {
+  return { format: formatVersion, host: hostname(), revision: tail.last, tail: tail.sums(sealed), ...rest };
+}
+
+export const chainStateFilePattern = /^etcd-([0-9a-f]{8})\.line$/;
+export const chainStateFileName = (line: string): string => `etcd-${line}.line`;
+
+/** @throws BackupError */
+export function parseChainState(text: Uint8Array, name: string): BackupChainState {
+  let state: Partial<BackupChainState>;
+  try {
+    state = Object(JSON.parse(Buffer.from(text).toString('utf8'))) as typeof state;
+  } catch {
+    throw new BackupError(`${name} does not tell how far a continuous backup is`);
+  }
+  if (typeof state.format === 'number' && state.format > formatVersion)
+    throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
+  const isSound =
+    typeof state.clusterId === 'string' &&
+    [state.revision, state.timeMs, state.idle].every(Number.isSafeInteger) &&
+    Array.isArray(state.tail) &&
+    state.tail.every((sum) => typeof sum === 'string') &&
+    (state.compaction === undefined || [state.compaction?.compacted, state.compaction?.revision].every(Number.isSafeInteger)) &&
+    (state.bases === undefined || Array.isArray(state.bases));
+  if (!isSound) throw new BackupError(`${name} does not tell how far a continuous backup is`);
+  return state as BackupChainState;
+}

@@ -1,0 +1,186 @@
+/**
+ * Watches all changes of a cluster. Every revision has at least one change, and revisions are
+ * consecutive. So a gap shows that changes were lost, whatever the reason.
+ */
+import { type EtcdError, WatchCanceledError } from '../../client/errors.ts';
+import type { CallLayer } from '../../client/layers/layer.ts';
+import { AllKeysRowWatch } from './rows-watch.ts';
+import type { WatchedRow } from './stored-rows.ts';
+import type { ChainTailChecksums } from './tail-checksums.ts';
+
+/** The line cannot be continued: a new base is needed. */
+export class BackupChainEnded extends Error {
+  readonly code = 'line-ended';
+  /** The cluster has no changes before this revision. 0 if that is not the reason. */
+  readonly compacted: number;
+
+  constructor(message: string, compacted = 0) {
+    super(message);
+    this.compacted = compacted;
+  }
+}
+
+/** The cluster lacks changes that were followed before. */
+export class HistoryDiverged extends BackupChainEnded {}
+
+export interface ChangeStreamOptions {
+  readonly connection: CallLayer;
+  /** How long it may take to connect, ms. */
+  readonly dialMs: number;
+  /** The last known revisions. */
+  readonly tail: ChainTailChecksums;
+  /** Called with the last revision that has arrived, before `take` is called for it. */
+  arrive?(last: number): void;
+  /** Called with each new revision. */
+  take(main: number, rows: readonly WatchedRow[]): void;
+}
+
+export class ChangeStream {
+  readonly #options: ChangeStreamOptions;
+  #watch: AllKeysRowWatch | undefined;
+  /** Up to this revision, the member may omit deletions, since they were compacted. */
+  #compacted = 0;
+  /** The newest revision that arrived over the current connection. */
+  #seen = 0;
+  #loss: EtcdError | undefined;
+  /** See `AllKeysRowWatchOptions.isDivided`. */
+  #isFragmented = true;
+  /** The next watch is to be as `#isFragmented` says, since the last one has delivered nothing. */
+  #hasChosen = false;
+  /** Undivided messages were tried, and none has brought changes since. */
+  #hasTried = false;
+
+  constructor(options: ChangeStreamOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Watches until the connection is lost, or until `stop`. May be called again afterwards.
+   * @throws BackupChainEnded if changes were compacted before they were read, or if this is another
+   * cluster than before
+   * @throws EtcdError, WatchCanceledError if no member accepts the watch
+   */
+  async follow(): Promise<void> {
+    const { tail } = this.#options;
+    if (!this.#hasChosen) this.#isFragmented = true;
+    this.#hasChosen = false;
+    for (let from = tail.first; ;) {
+      try {
+        await this.#followFrom(from);
+        return;
+      } catch (error) {
+        if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
+        const compacted = error.compactRevision;
+        if (compacted > tail.last)
+          throw new BackupChainEnded(
+            `the cluster was compacted to revision ${compacted} before the changes from ${tail.last + 1} on were read`,
+            compacted,
+          );
+        // Start at the compacted revision itself, not after it. If it is compacted again in the
+        // meantime, the member then refuses the watch. Otherwise it would silently omit deletions.
+        this.#compacted = from = compacted;
+      }
+    }
+  }
+
+  /** Ends `follow`. The revisions already delivered remain valid. */
+  stop(): void {
+    this.#watch?.end();
+  }
+
+  /**
+   * Ends `follow`, because the member delivers nothing. The next call asks another one first, and
+   * tries the other kind of messages: see `retryUnfragmented`.
+   */
+  switchMember(): void {
+    this.#choose(!this.#isFragmented);
+    this.#watch?.fail();
+  }
+
+  /**
+   * Ends `follow`, because no changes arrive, although there are some. The next call asks for
+   * messages that are not divided. An etcd takes a time for each fragment that grows with the square
+   * of its changes: half a minute after the deletion of 100,000 keys. But it needs more memory for
+   * an undivided message, which may have a gigabyte.
+   * @returns false if that did not help last time, so the watch goes on. Over a slow connection,
+   * such a message takes longer than a fragment
+   */
+  retryUnfragmented(): boolean {
+    if (this.#hasTried || this.#watch === undefined) return false;
+    this.#choose(false);
+    this.#watch.end();
+    return true;
+  }
+
+  #choose(isDivided: boolean): void {
+    this.#isFragmented = isDivided;
+    this.#hasChosen = true;
+    this.#hasTried = true;
+  }
+
+  /** Whether a member has confirmed the watch, so that new changes arrive. */
+  get isOpen(): boolean {
+    return this.#watch?.isConfirmed === true;
+  }
+
+  /**
+   * How many rows of the next revision have arrived. Over a slow connection, a large revision takes
+   * minutes.
+   */
+  get incomplete(): number {
+    return this.#watch?.incomplete ?? 0;
+  }
+
+  /** Why the connection was lost last time. Undefined if `follow` ended for another reason. */
+  get loss(): EtcdError | undefined {
+    return this.#loss;
+  }
+
+  /** The member that is watched; all endpoints if there is none. */
+  get endpoint(): string {
+    return this.#watch?.endpoint ?? this.#options.connection.endpoints.join(', ');
+  }
+
+  async #followFrom(from: number): Promise<void> {
+    this.#seen = 0;
+    const { connection, dialMs } = this.#options;
+    const watch = new AllKeysRowWatch({ connection, dialMs, from, isDivided: this.#isFragmented, take: (rows) => this.#takeRows(rows) });
+    this.#watch = watch;
+    try {
+      await watch.ended;
+    } finally {
+      this.#loss = watch.loss;
+      this.#watch = undefined;
+    }
+  }
+
+  #takeRows(rows: readonly WatchedRow[]): void {
+    this.#options.arrive?.(rows.at(-1)?.main ?? 0);
+    for (let at = 0; at < rows.length;) {
+      const { main } = rows[at] as WatchedRow;
+      let end = at + 1;
+      while (rows[end]?.main === main) end++;
+      // Most messages contain one revision.
+      this.#takeRevision(main, end - at === rows.length ? rows : rows.slice(at, end));
+      at = end;
+    }
+  }
+
+  #takeRevision(main: number, rows: readonly WatchedRow[]): void {
+    const { tail, take } = this.#options;
+    if (main <= tail.last) {
+      if (main > this.#compacted && !tail.matchesRevision(main, rows))
+        throw new HistoryDiverged(`revision ${main} is not what it was: the cluster was restored or made anew`);
+    } else if (main === tail.last + 1) {
+      if (!this.#isFragmented) this.#hasTried = false;
+      tail.add(rows);
+      take(main, rows);
+    } else throw new HistoryDiverged(`revision ${tail.last + 1} is missing before ${main}: the cluster was restored or made anew`);
+    this.#seen = main;
+  }
+
+  /** The newest revision that arrived over the current connection; 0 if none has. */
+  get seen(): number {
+    return this.#seen;
+  }
+}

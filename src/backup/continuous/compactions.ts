@@ -1,0 +1,43 @@
+/** Finds out up to which revision a cluster is compacted. Neither a watch nor a member's status reports that. */
+import { KV } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import type { Client } from '../../client/client.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+
+/** When the cluster was at `revision`, its history before `compacted` was gone. */
+export interface ObservedCompaction {
+  readonly compacted: number;
+  readonly revision: number;
+}
+
+/** The compaction revision that applies to a restore of this revision; 0 if the compaction was noticed later. */
+export const compactRevisionForRestore = (compaction: ObservedCompaction | undefined, revision: number): number =>
+  compaction !== undefined && compaction.revision <= revision ? compaction.compacted : 0;
+
+/**
+ * Takes one read of a single key, and after a compaction a binary search with such reads.
+ * @param known  the last known compaction revision, at least 1
+ * @returns undefined if there is no later compaction
+ * @throws RpcError
+ */
+export async function detectCompaction(client: Client, timeoutMs: number, known: number): Promise<ObservedCompaction | undefined> {
+  /** The cluster's revision; undefined if the given one is compacted. */
+  const read = async (revision: number): Promise<number | undefined> => {
+    try {
+      return (await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true, revision }, { timeoutMs })).header?.revision ?? 0;
+    } catch (error) {
+      if (error instanceof RpcError && etcdErrorName(error.status) === 'compacted') return undefined;
+      throw error;
+    }
+  };
+  if ((await read(known)) !== undefined) return undefined;
+  const revision = (await read(0)) ?? 0;
+  let [gone, readable] = [known, revision];
+  while (readable - gone > 1) {
+    const middle = Math.floor((gone + readable) / 2);
+    if ((await read(middle)) === undefined) gone = middle;
+    else readable = middle;
+  }
+  return readable > known ? { compacted: readable, revision } : undefined;
+}

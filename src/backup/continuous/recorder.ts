@@ -1,0 +1,574 @@
+/**
+ * Records every change of a cluster. It makes a backup (the base), then writes all later changes to
+ * change segments. Bases and segments that continue one another form a backup chain. If a chain
+ * cannot be continued, a new one begins with a base of its own.
+ *
+ * The clock, the cluster and the storage are injected; `recorder-state.ts` has the states.
+ */
+import { randomBytes } from 'node:crypto';
+import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import { KV } from '../../api/gen/methods.ts';
+import { Code, RpcError } from '../../api/status.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Disk } from '../../base/disk.ts';
+import type { Client } from '../../client/client.ts';
+import { rpcErrorToCommandError, formatRpcError, waitErrorToCommandError } from '../../commands/cli/rpc-failure.ts';
+import { CommandError, ExitCode } from '../../commands/process/exit.ts';
+import type { Manifest } from '../catalog.ts';
+import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
+import type { ChainBaseOptions } from '../take-backup.ts';
+import { sleepUnlessAborted } from '../pause.ts';
+import type { BackupStorage } from '../storage/storage.ts';
+import { isOutOfSpaceError } from '../../commands/backup/prune.ts';
+import { type ObservedCompaction, detectCompaction } from './compactions.ts';
+import { ChangeStream, type ChangeStreamOptions, BackupChainEnded, HistoryDiverged } from './change-stream.ts';
+import { fetchAuthRevision, hasFewerNonRevisionEntries, usesSameEncryptionKey, countNonRevisionEntries, type ResumableChain, findResumableChain } from './resume-chain.ts';
+import { LeaseTtlCollector } from './lease-ttl-collector.ts';
+import { SegmentWriter } from './segment-writer.ts';
+import { backupRevision } from '../restore/chain-path.ts';
+import { classifyWatchProgress, nextRecorderState, type RecorderState, type WatchProgress } from './recorder-state.ts';
+import { SegmentRecordType } from './segment-records.ts';
+import { type RecorderFaultSource, ReplicationLag } from './replication-lag.ts';
+import { ChainTailChecksums } from './tail-checksums.ts';
+
+/** How often the state is decided, and how soon a failure is retried at first, ms. */
+const tickMs = 1000;
+/** How often the cluster is probed independently of the watch, ms. */
+const probeMs = 5000;
+/** How often leases and users are checked, and a chain without changes is marked as up to date, ms. */
+const heartbeatMs = 30_000;
+/** How long a new base, and a stop, wait for the next change, and how often they check for it, ms. */
+const changeWaitMs = 10_000;
+const changePollMs = 20;
+/** How often a full buffer is checked for space, ms. */
+const bufferPollMs = 200;
+/** How long a stop waits for all changes, and until they are stored, ms. systemd kills a service after 90 s. */
+const drainMsMax = 40_000;
+const stopMsMax = 60_000;
+/** The pause after a base is at least this many times as long as making the base took. */
+const basePauseFactor = 10;
+/** The longest pause after a failed chain, and after a failed base, ms. Pauses double up to these. */
+const retryMsMax = 60_000;
+const baseRetryMsMax = 600_000;
+
+/** What monitoring needs to know. */
+export type RecorderEvent =
+  | { readonly type: 'state'; readonly state: RecorderState }
+  /** The storage has all changes up to this revision and time. Also reported without changes, with 0 `bytes`. */
+  | { readonly type: 'stored'; readonly revision: number; readonly untilMs: number; readonly bytes: number }
+  /** The chain has a new base, or is resumed after this one. */
+  | { readonly type: 'base'; readonly entry: Manifest };
+
+export interface RecorderOptions {
+  readonly clock: Clock;
+  readonly key: BackupEncryption | undefined;
+  readonly stop: AbortSignal;
+  /** Time between two bases. */
+  readonly everyMs: number;
+  /** Makes a backup that belongs to this chain, and prints it. */
+  makeBase(chain: ChainBaseOptions): Promise<Manifest>;
+  /** Reports a failure after which the recorder tries again. If it throws, the recorder ends. */
+  tell(error: unknown): void;
+  log(line: string): void;
+  observe?(event: RecorderEvent): void;
+}
+
+/** The storage and the cluster. They are opened again for each attempt to resume a chain. */
+export interface RecorderSession {
+  readonly place: BackupStorage;
+  readonly disk: Disk;
+  /** For reads that changes wait for. */
+  readonly client: Client;
+  readonly leaseClient: Client;
+  readonly watch: Pick<ChangeStreamOptions, 'connection' | 'dialMs'>;
+  readonly timeoutMs: number;
+  /** Converts an error to one with a message for the user. */
+  explain(error: unknown): unknown;
+}
+
+/** What the next chain has to know about earlier ones; see `JoinOptions`. */
+interface EarlierChains {
+  readonly ended: Set<string>;
+  /** Chains whose last changes the cluster has lost. */
+  readonly lost: Set<string>;
+  compacted: number;
+}
+
+/** Records until the signal, and tries at least once. @returns whether the storage has all changes that were acknowledged by then */
+export async function record(
+  options: RecorderOptions,
+  withSession: (work: (session: RecorderSession) => Promise<void>) => Promise<void>,
+): Promise<boolean> {
+  const { clock, stop } = options;
+  const earlier: EarlierChains = { ended: new Set(), lost: new Set(), compacted: 0 };
+  for (let waitMs = tickMs; ; waitMs = Math.min(retryMsMax, waitMs * 2)) {
+    const beganMs = clock.mono();
+    options.observe?.({ type: 'state', state: 'resuming' });
+    try {
+      await withStopDeadline(
+        options,
+        withSession(async (session) => (await ChainRecorder.resume(options, session, earlier)).run()),
+      );
+      if (stop.aborted) return true;
+    } catch (error) {
+      options.observe?.({ type: 'state', state: 'stalled' });
+      options.tell(error);
+    }
+    if (clock.mono() - beganMs > retryMsMax) waitMs = tickMs;
+    await sleepUnlessAborted(clock, waitMs, stop);
+    if (stop.aborted) return false;
+  }
+}
+
+function withStopDeadline({ clock, stop }: RecorderOptions, work: Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let timer: Timer | undefined;
+    const expire = (): void => reject(recorderError('the backup location does not answer: the last changes may be missing'));
+    const arm = (): void => void (timer = clock.after(stopMsMax, expire));
+    if (stop.aborted) arm();
+    else stop.addEventListener('abort', arm);
+    void work.then(resolve, reject).finally(() => {
+      timer?.cancel();
+      stop.removeEventListener('abort', arm);
+    });
+  });
+}
+
+interface ChainStart {
+  readonly clusterId: string;
+  readonly tail: ChainTailChecksums;
+  readonly coveredMs: number;
+  readonly idle: number;
+  readonly seal: BackupEncryptor | undefined;
+  readonly leases: LeaseTtlCollector;
+  readonly joined: ResumableChain | undefined;
+  /** The backup from which the next changes can be restored. */
+  readonly base: Manifest | undefined;
+}
+
+/** Records one chain. Each of its steps runs repeatedly until the state is `stopped`, and returns the pause before its next run. */
+class ChainRecorder {
+  readonly #options: RecorderOptions;
+  readonly #session: RecorderSession;
+  readonly #earlier: EarlierChains;
+  readonly #start: ChainStart;
+  readonly #id: string;
+  readonly #tail: ChainTailChecksums;
+  readonly #lag: ReplicationLag;
+  readonly #writer: SegmentWriter;
+  readonly #changeStream: ChangeStream;
+  readonly #ended = new AbortController();
+  #state: RecorderState = 'resuming';
+  #base: Manifest | undefined;
+  /** Aborted to request a base before the next one is due. */
+  #baseWanted = new AbortController();
+  #baseRetryMs: number;
+  #progress: WatchProgress;
+  #watchRefusals = 0;
+  /** Compactions that wait for the next segment. */
+  readonly #compactions: ObservedCompaction[];
+  /** The last revision, and the time, at which compactions were checked. */
+  #compactionCheck = { revision: 0, atMs: 0 };
+  /** The last heartbeat. The chain's file may still contain the fault of an earlier run. */
+  #lastHeartbeat: { readonly fault: string | undefined; readonly atMs: number };
+
+  /** Continues an existing chain of this cluster, or begins a new one. */
+  static async resume(options: RecorderOptions, session: RecorderSession, earlier: EarlierChains): Promise<ChainRecorder> {
+    const { clock, key } = options;
+    const { client, timeoutMs } = session;
+    const beganMs = clock.wall();
+    const { revision, clusterId: id } = await readHeader(session);
+    const clusterId = id.toString(16);
+    const { joined, lost } = await findResumableChain({ ...earlier, ...session, clusterId, revision });
+    if (lost !== undefined) earlier.lost.add(lost);
+    const leases = new LeaseTtlCollector(session.leaseClient, timeoutMs, clock);
+    // On a busy machine each of these takes seconds, and changes wait until the watch begins.
+    const [idle, seal] = await Promise.all([
+      countNonRevisionEntries(client, timeoutMs, joined?.state.idle),
+      key?.begin(),
+      leases.look(joined === undefined),
+    ]);
+    // Changes are read with the key of their base, so another key needs a new base.
+    const base = joined !== undefined && (await usesSameEncryptionKey(joined, { ...session, key, note: seal?.note })) ? joined.base : undefined;
+    const tail = new ChainTailChecksums(joined?.state.revision ?? revision, joined?.state.tail);
+    const coveredMs = joined?.state.timeMs ?? beganMs;
+    return new ChainRecorder(options, session, earlier, { clusterId, tail, coveredMs, idle, seal, leases, joined, base });
+  }
+
+  private constructor(options: RecorderOptions, session: RecorderSession, earlier: EarlierChains, start: ChainStart) {
+    const { clock } = options;
+    const { tail, joined, leases } = start;
+    this.#options = options;
+    this.#session = session;
+    this.#earlier = earlier;
+    this.#start = start;
+    this.#id = joined?.line ?? randomBytes(4).toString('hex');
+    this.#tail = tail;
+    this.#base = start.base;
+    // Until there is a first base, nothing can be restored. So try again soon.
+    this.#baseRetryMs = start.base === undefined ? tickMs : retryMsMax;
+    this.#progress = { revision: tail.last, partialRows: 0, atMs: clock.mono() };
+    this.#lastHeartbeat = { fault: '', atMs: clock.mono() };
+    const compaction = joined?.state.compaction;
+    this.#compactions = compaction === undefined ? [] : [compaction];
+    this.#lag = new ReplicationLag(tail, start.coveredMs, clock);
+    this.#writer = new SegmentWriter({
+      ...start,
+      clock,
+      place: session.place,
+      line: this.#id,
+      newest: joined?.last?.name,
+      facts: { idle: start.idle, access: joined?.state.access, compaction },
+      bases: joined?.bases ?? [],
+      beside: async () => [
+        ...(await leases.take()),
+        ...this.#compactions.splice(0).map((one) => ({ ...one, type: SegmentRecordType.compaction })),
+      ],
+      onRemoveFailed: (why) =>
+        options.log(
+          `merged change segments cannot be removed, so files pile up: ${why}; allow deletion, or run \`backup prune\` as a user who may delete`,
+        ),
+      failed: (error) => {
+        this.#reportError(error);
+        // Old backups are removed only after a new one was made. So make one now, since `--keep` may free space.
+        if (isOutOfSpaceError(error)) this.#baseWanted.abort();
+      },
+      recovered: (revision) => options.log(`${session.place.name} stores changes again: the backup has all up to revision ${revision}`),
+      stored: (stored) => options.observe?.({ type: 'stored', ...stored }),
+      replaced: () => this.#end(),
+    });
+    this.#changeStream = new ChangeStream({
+      ...session.watch,
+      tail,
+      arrive: (last) => {
+        const late = this.#lag.lastLateRevision(last);
+        if (late > 0) this.#writer.addLate(this.#lag.coveredMs, late);
+      },
+      take: (main, rows) => {
+        for (const { lease } of rows) leases.see(lease);
+        this.#writer.add(main, rows);
+        if (this.#writer.isFull) this.#changeStream.stop();
+      },
+    });
+  }
+
+  /** @throws if the chain cannot be continued, or lacks changes at the end */
+  async run(): Promise<void> {
+    const { clock, stop, everyMs } = this.#options;
+    const { joined, base } = this.#start;
+    // From now on, another run can continue this chain, even if this one is killed before its first segment.
+    if (joined === undefined) await this.#writer.cover(this.#lag.coveredMs);
+    if (base !== undefined) {
+      this.#options.log(`going on with every change from revision ${this.#tail.last + 1} on, behind ${base.name}`);
+      this.#options.observe?.({ type: 'base', entry: base });
+    } else if (stop.aborted) this.#end();
+    const baseDueMs = base === undefined ? 0 : Math.min(everyMs, base.timeMs + everyMs - clock.wall());
+    const drained = this.#drain();
+    const results = await Promise.allSettled([
+      this.#repeat(0, () => this.#watch()),
+      this.#repeat(tickMs, () => this.#tick()),
+      this.#repeat(tickMs, () => this.#checkCompaction()),
+      this.#repeat(probeMs, () => this.#probe()),
+      this.#repeat(probeMs, () => this.#heartbeat()),
+      this.#untilBaseIsDue(baseDueMs).then(() => this.#repeat(0, () => this.#makeBase())),
+    ]);
+    await this.#writer.end(stop);
+    await this.#writer.cover(this.#lag.coveredMs, this.#lag.fault);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    if (this.#base === undefined) throw recorderError('stopped before the first full backup: the changes cannot be restored without one');
+    const lack = await drained;
+    if (lack !== undefined) throw recorderError(`${lack}: changes behind revision ${this.#tail.last} may be missing`);
+  }
+
+  async #repeat(firstPauseMs: number, step: () => Promise<number>): Promise<void> {
+    try {
+      for (let pauseMs = firstPauseMs; ; pauseMs = await step()) {
+        if (pauseMs > 0) await this.#pause(pauseMs);
+        if (this.#decide() === 'stopped') return;
+      }
+    } finally {
+      this.#end();
+    }
+  }
+
+  /** The only place where the state changes. */
+  #decide(): RecorderState {
+    const state = nextRecorderState(this.#state, {
+      hasEnded: this.#ended.signal.aborted,
+      isStopRequested: this.#options.stop.aborted,
+      isBufferFull: this.#writer.isFull,
+      hasFault: this.#lag.fault !== undefined || this.#writer.isFailing,
+      hasBase: this.#base !== undefined,
+      isWatchOpen: this.#changeStream.isOpen,
+    });
+    if (state !== this.#state) this.#options.observe?.({ type: 'state', state });
+    return (this.#state = state);
+  }
+
+  #end(): void {
+    this.#ended.abort();
+    this.#changeStream.stop();
+  }
+
+  async #tick(): Promise<number> {
+    this.#lag.beat();
+    this.#start.leases.prefetchTtls();
+    return tickMs;
+  }
+
+  /** Records compactions, so that a restore is no larger than the cluster was. An idle cluster is asked less often. */
+  async #checkCompaction(): Promise<number> {
+    const check = { revision: this.#tail.last, atMs: this.#options.clock.mono() };
+    const last = this.#compactionCheck;
+    if (this.#state !== 'draining' && check.revision === last.revision && check.atMs - last.atMs < probeMs) return tickMs;
+    this.#compactionCheck = check;
+    const { facts } = this.#writer;
+    try {
+      const found = await detectCompaction(this.#session.client, this.#session.timeoutMs, facts.compaction?.compacted ?? 1);
+      if (found !== undefined) this.#compactions.push((facts.compaction = found));
+    } catch (error) {
+      // The other steps report a cluster that does not answer.
+      if (!(error instanceof RpcError)) throw error;
+    }
+    return tickMs;
+  }
+
+  /** Watches the cluster until the connection is lost. */
+  async #watch(): Promise<number> {
+    if (this.#writer.isFull) return bufferPollMs;
+    const { client, timeoutMs } = this.#session;
+    const { facts } = this.#writer;
+    const beganMs = this.#options.clock.mono();
+    let failing: RecorderFaultSource = 'cluster';
+    try {
+      const [{ revision, clusterId }, idle] = await Promise.all([this.#fetchHeader(), countNonRevisionEntries(client, timeoutMs, facts.idle)]);
+      if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
+        throw new HistoryDiverged('the cluster was restored or made anew');
+      if (this.#decide() === 'stopped') return 0;
+      if (revision > this.#tail.last) this.#writer.addLate(this.#lag.coveredMs, revision);
+      failing = 'watch';
+      await this.#changeStream.follow();
+      this.#watchRefusals = 0;
+    } catch (error) {
+      if (error instanceof BackupChainEnded) throw this.#abandonChain(error);
+      // Each attempt asks another endpoint, and one of them may accept the watch. A single one refuses it during an election.
+      if (failing === 'cluster' || ++this.#watchRefusals >= Math.max(2, client.endpoints.length)) this.#report(failing, error);
+    }
+    return this.#options.clock.mono() - beganMs < tickMs ? tickMs : 0;
+  }
+
+  /** Checks independently of the watch whether this is still the same cluster, and whether the watch delivers all changes. */
+  async #probe(): Promise<number> {
+    const follower = this.#changeStream;
+    const before = this.#progress;
+    let revision: number;
+    try {
+      ({ revision } = await this.#fetchHeader());
+    } catch (error) {
+      // If the cluster does not answer, `#watch` reports it. But a watch stays open when authentication is enabled.
+      if (!isAuthError(error)) return probeMs;
+      this.#lag.refused();
+      this.#report('cluster', error);
+      return probeMs;
+    }
+    if (revision < before.revision)
+      throw this.#abandonChain(
+        new HistoryDiverged(`the cluster was restored or made anew: it is at revision ${revision} instead of ${before.revision}`),
+      );
+    this.#lag.markResponsive();
+    const now = { revision: this.#tail.last, partialRows: follower.incomplete, atMs: this.#options.clock.mono() };
+    const verdict = classifyWatchProgress(before, now, revision === before.revision || this.#writer.isFull);
+    if (verdict === 'healthy') this.#progress = now;
+    else if (verdict === 'slow' && follower.retryUnfragmented()) this.#progress = { ...before, partialRows: 0 };
+    else if (verdict === 'stuck') {
+      const why = follower.loss === undefined ? `${follower.endpoint} delivers nothing` : formatRpcError(follower.loss);
+      this.#report('watch', new CommandError(ExitCode.Error, why, { cause: follower.loss }));
+      follower.switchMember();
+      this.#progress = { ...now, partialRows: 0 };
+    }
+    if (this.#lag.tryClearFault(follower.isOpen))
+      this.#options.log(`changes arrive again: the backup has all up to revision ${this.#tail.last}`);
+    return probeMs;
+  }
+
+  /**
+   * Notes in the storage until when the chain has all changes, and why newer ones do not arrive.
+   * Apart from `#probe`: while that waited for a slow storage, changes would count as late.
+   */
+  async #heartbeat(): Promise<number> {
+    const { client, timeoutMs } = this.#session;
+    const { facts } = this.#writer;
+    const { fault, coveredMs } = this.#lag;
+    const nowMs = this.#options.clock.mono();
+    const isDue = nowMs - this.#lastHeartbeat.atMs >= heartbeatMs;
+    if (!isDue && this.#lastHeartbeat.fault === fault) return probeMs;
+    if (isDue) this.#lastHeartbeat = { ...this.#lastHeartbeat, atMs: nowMs };
+    try {
+      await this.#writer.cover(coveredMs, fault);
+      this.#lastHeartbeat = { ...this.#lastHeartbeat, fault };
+      if (!isDue) return probeMs;
+      await this.#start.leases.look();
+      facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);
+      // A watch does not report changes of users and roles.
+      if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
+    } catch {
+      // If the cluster or the storage does not answer, the other steps report it.
+    }
+    return probeMs;
+  }
+
+  /** Makes a base, and waits until the next one is due: regularly, and after a change of users or roles. */
+  async #makeBase(): Promise<number> {
+    const { clock, everyMs, stop } = this.#options;
+    const { joined } = this.#start;
+    const beganMs = clock.mono();
+    try {
+      // Otherwise, a disk that is not mounted would lack the new users until the next base.
+      await this.#writer.checkStorage();
+      const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
+      const base = await this.#options.makeBase({ lostLines: this.#earlier.lost, idAt: (revision) => this.#awaitRevision(revision) });
+      const revision = backupRevision(base);
+      const { firstRevision } = this.#writer;
+      if (revision + 1 < firstRevision)
+        throw recorderError(`${base.name} ends with revision ${revision}, before the changes that follow from ${firstRevision} on`);
+      if (this.#base === undefined || this.#base === joined?.base)
+        this.#options.log(`following every change from revision ${revision + 1} on`);
+      this.#base = base;
+      this.#writer.facts.access = access;
+      this.#writer.addBase(base);
+      this.#options.observe?.({ type: 'base', entry: base });
+    } catch (error) {
+      // After the signal to stop, `makeBase` gives up, while the last changes are still arriving.
+      if (this.#ended.signal.aborted || stop.aborted) return stopMsMax;
+      this.#reportError(error);
+      // An attempt that fails late has cost the cluster as much as a backup.
+      const pauseMs = Math.min(everyMs, Math.max(this.#baseRetryMs, clock.mono() - beganMs));
+      this.#baseRetryMs = Math.min(baseRetryMsMax, this.#baseRetryMs * 2);
+      return pauseMs;
+    }
+    // A change of users that happened while the base was made is detected again.
+    this.#baseWanted = new AbortController();
+    this.#baseRetryMs = retryMsMax;
+    // Without this pause, frequent changes of users would cause full backups all day.
+    const restMs = Math.min(everyMs, (clock.mono() - beganMs) * basePauseFactor);
+    await this.#pause(restMs);
+    await this.#untilBaseIsDue(everyMs - restMs);
+    return 0;
+  }
+
+  async #untilBaseIsDue(ms: number): Promise<void> {
+    if (ms > 0) await sleepUnlessAborted(this.#options.clock, ms, AbortSignal.any([this.#ended.signal, this.#baseWanted.signal]));
+  }
+
+  /**
+   * Waits until the watch has delivered the last change of a new base; it never does if a compaction removed that.
+   * @returns the id of the chain
+   * @throws if the cluster was set back. Then the base lacks changes of the chain
+   */
+  async #awaitRevision(revision: number): Promise<string> {
+    // An empty store has no changes.
+    await this.#waitUntil(changeWaitMs, () => revision <= 1 || this.#changeStream.seen >= revision);
+    if (this.#earlier.ended.has(this.#id)) throw recorderError('no backup was made: the cluster was set back meanwhile');
+    return this.#id;
+  }
+
+  /** After the signal, waits for all changes that were acknowledged by then, and ends the chain. @returns why some are missing */
+  async #drain(): Promise<string | undefined> {
+    const { clock, stop } = this.#options;
+    const tail = this.#tail;
+    const signal = AbortSignal.any([stop, this.#ended.signal]);
+    while (!signal.aborted) await sleepUnlessAborted(clock, this.#options.everyMs, signal);
+    if (this.#decide() !== 'draining') return undefined;
+    const latestMs = clock.mono() + drainMsMax;
+    let revision = Infinity;
+    // The members may be electing a leader.
+    await this.#waitUntil(
+      changeWaitMs,
+      async () => (revision = (await this.#fetchHeader().catch(() => undefined))?.revision ?? Infinity) < Infinity,
+    );
+    for (let last = 0; revision < Infinity && last < tail.last && tail.last < revision && clock.mono() < latestMs;) {
+      last = tail.last;
+      if (await this.#waitUntil(changeWaitMs / 2, () => tail.last > last)) continue;
+      this.#changeStream.retryUnfragmented();
+      await this.#waitUntil(changeWaitMs / 2, () => tail.last > last);
+    }
+    if (tail.last >= revision) await this.#checkCompaction();
+    this.#end();
+    if (tail.last >= revision) return undefined;
+    return this.#lag.fault ?? (revision === Infinity ? 'the cluster does not answer' : `the cluster is at revision ${revision}`);
+  }
+
+  /** @returns false if the time passed, or the chain ended, before the condition held */
+  async #waitUntil(ms: number, holds: () => boolean | Promise<boolean>): Promise<boolean> {
+    const { clock } = this.#options;
+    for (const untilMs = clock.mono() + ms; clock.mono() < untilMs && !this.#ended.signal.aborted; await this.#pause(changePollMs))
+      if (await holds()) return true;
+    return false;
+  }
+
+  #pause(ms: number): Promise<void> {
+    return sleepUnlessAborted(this.#options.clock, ms, this.#ended.signal);
+  }
+
+  async #fetchHeader(): Promise<ResponseHeader> {
+    const askedMs = this.#options.clock.wall();
+    const { last } = this.#tail;
+    const header = await readHeader(this.#session);
+    // With a lower revision than before, it is not the same cluster any more.
+    if (header.revision >= last) this.#lag.saw(header.revision, askedMs);
+    return header;
+  }
+
+  /** Reports why changes do not arrive: once for each outage and kind of failure. */
+  #report(failing: RecorderFaultSource, error: unknown): void {
+    const known = waitErrorToCommandError(error, undefined);
+    if (failing === 'cluster') {
+      if (this.#lag.fails(failing, isAuthError(error) ? known.message : 'the cluster does not answer')) this.#reportError(known);
+      return;
+    }
+    if (!(known instanceof CommandError)) throw known;
+    const fault = `changes behind revision ${this.#tail.last} do not arrive: ${known.message}`;
+    if (!this.#lag.fails(failing, fault)) return;
+    const remedy =
+      'other calls are answered, so look for what stops this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
+    this.#reportError(new CommandError(known.exit, `${fault}; ${remedy}`, { cause: known.cause }));
+  }
+
+  #reportError(error: unknown): void {
+    this.#options.tell(this.#session.explain(error));
+  }
+
+  /** @returns the error after which another chain has to begin */
+  #abandonChain(why: BackupChainEnded): CommandError {
+    this.#earlier.ended.add(this.#id);
+    this.#earlier.compacted = why.compacted;
+    if (why instanceof HistoryDiverged) this.#earlier.lost.add(this.#id);
+    return recorderError(`${why.message}; beginning anew with a full backup`);
+  }
+}
+
+const recorderError = (message: string): CommandError => new CommandError(ExitCode.Error, message);
+
+/** A linearizable read, so the returned revision includes every acknowledged change. */
+async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promise<ResponseHeader> {
+  try {
+    const { header } = await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true }, { timeoutMs });
+    if (header === undefined) throw recorderError('the cluster does not tell its revision');
+    return header;
+  } catch (error) {
+    // The token contains a raft index. A restored etcd begins with a low one, and answers no call
+    // with this token until it has reached that index, perhaps after days. So log in again.
+    if (error instanceof RpcError && error.code === Code.DeadlineExceeded)
+      for (const connection of [client.connection, watch.connection]) connection.forgetToken();
+    throw rpcErrorToCommandError(error);
+  }
+}
+
+const authErrorCodes: readonly Code[] = [Code.InvalidArgument, Code.PermissionDenied, Code.Unauthenticated];
+
+/** Whether the cluster requires another user. */
+function isAuthError(error: unknown): boolean {
+  const cause = error instanceof CommandError ? error.cause : undefined;
+  return cause instanceof RpcError && authErrorCodes.includes(cause.code);
+}

@@ -1,0 +1,180 @@
+/**
+ * A watch of all keys that ends with its connection. The watches of the client library reconnect by
+ * themselves; a backup first has to check whether the next member has the same revisions.
+ */
+import type { WatchRequest } from '../../api/gen/etcdserverpb.ts';
+import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
+import { Code, RpcError, type Status } from '../../api/status.ts';
+import type { BalancerEndpoint } from '../../client/balancer.ts';
+import { EtcdError, isStaleToken, etcdErrorName, WatchCanceledError } from '../../client/errors.ts';
+import { probeEndpointLiveness } from '../../client/hang-detection.ts';
+import type { CallLayer } from '../../client/layers/layer.ts';
+import { isStaleTokenCancelReason } from '../../client/watch.ts';
+import { WatchFragmentAssembler } from '../../client/revision-assembler.ts';
+import type { ClientStream } from '../../wire/channel.ts';
+import { type RowWatchResponse, type WatchedRow, storedRowsWatchMethod } from './stored-rows.ts';
+
+const allKeys = new Uint8Array(1);
+/** For how long a member of tsetcd may gather changes before it sends them, ms. */
+const memberGatherMs = 250;
+/** With `hasleader`, a member that knows no leader refuses the watch, since it would deliver nothing. */
+const metadata = { hasleader: 'true', [watchBatchDelayMetadataKey]: String(memberGatherMs) };
+/** How long a member may take to confirm the watch, ms. */
+const confirmMs = 10_000;
+/**
+ * After this time without a byte, the member is asked for a sign of life, ms. A member that was
+ * stopped, or whose machine lost its power, closes no connection, and pings notice it only after
+ * 16 s. All changes since then would be missing in the backup.
+ */
+const quietMs = 1000;
+const silence: Status = { code: Code.Unavailable, message: 'the member gives no sign of life' };
+
+export interface AllKeysRowWatchOptions {
+  readonly connection: CallLayer;
+  /** How long it may take to connect, ms. */
+  readonly dialMs: number;
+  /** The first revision to deliver. */
+  readonly from: number;
+  /** Whether the member may divide large messages into fragments. */
+  readonly isDivided: boolean;
+  /** Called with the rows of whole revisions, in order. If it throws, the watch ends. */
+  take(rows: readonly WatchedRow[]): void;
+}
+
+export class AllKeysRowWatch {
+  /**
+   * Resolves after `end`, or when the connection is lost. Rejects if no member confirms the watch,
+   * if one cancels it, and with the error given to `end` or `fail`.
+   */
+  readonly ended: Promise<void>;
+  /** Whether a member has confirmed the watch. */
+  isConfirmed = false;
+  /** Why the connection of a confirmed watch was lost. */
+  loss: EtcdError | undefined;
+  readonly #options: AllKeysRowWatchOptions;
+  readonly #timer: NodeJS.Timeout;
+  #settle: (error: Error | undefined) => void = () => undefined;
+  #stream: ClientStream<WatchRequest, RowWatchResponse> | undefined;
+  #slot: BalancerEndpoint | undefined;
+  #hasEnded = false;
+  #quiet: NodeJS.Timeout | undefined;
+  #hasNewToken = false;
+  readonly #whole = new WatchFragmentAssembler<WatchedRow>(({ main }) => main);
+
+  constructor(options: AllKeysRowWatchOptions) {
+    this.#options = options;
+    this.ended = new Promise((resolve, reject) => {
+      this.#settle = (error) => (error === undefined ? resolve() : reject(error));
+    });
+    const late: Status = { code: Code.Unavailable, message: `no member confirmed the watch within ${confirmMs / 1000} s` };
+    this.#timer = setTimeout(() => this.#onConnectionLost(late), options.dialMs + confirmMs);
+    void this.#open();
+  }
+
+  /** The member that was asked last. */
+  get endpoint(): string {
+    return this.#slot?.endpoint.text ?? this.#options.connection.endpoints.join(', ');
+  }
+
+  /** How many rows have arrived of a revision that is not complete. */
+  get incomplete(): number {
+    return this.#whole.incomplete;
+  }
+
+  /** Ends the watch. @param error  makes `ended` reject */
+  end(error?: Error): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    clearTimeout(this.#timer);
+    clearInterval(this.#quiet);
+    this.#drop();
+    this.#settle(error);
+  }
+
+  /**
+   * Ends the watch because of its member: the next one goes to another endpoint, if there is one.
+   * @param hangs  see `CallLayer.streamFailed`
+   */
+  fail(error?: Error, hangs = false): void {
+    if (!this.#hasEnded && this.#slot !== undefined) this.#options.connection.streamFailed(this.#slot, hangs);
+    this.end(error);
+  }
+
+  /** Ends the watch when its member hangs, if another one can take its place. */
+  #failOverIfSilent(slot: BalancerEndpoint): void {
+    clearInterval(this.#quiet);
+    if (this.#options.connection.endpoints.length < 2) return;
+    let { bytesRead } = slot.channel;
+    let isAsked = false;
+    this.#quiet = setInterval(() => {
+      const before = bytesRead;
+      ({ bytesRead } = slot.channel);
+      // Without a connection there is no number, and the stream ends by itself.
+      if (isAsked || bytesRead === undefined || bytesRead !== before) return;
+      isAsked = true;
+      void probeEndpointLiveness(slot).then((alive) => {
+        isAsked = false;
+        if (!alive && !this.#hasEnded && this.#slot === slot) this.#onConnectionLost(silence, true);
+      });
+    }, quietMs);
+  }
+
+  #drop(): void {
+    const stream = this.#stream;
+    this.#stream = undefined;
+    if (stream === undefined) return;
+    stream.onMessage = undefined;
+    stream.onEnd = undefined;
+    stream.cancel();
+  }
+
+  async #open(): Promise<void> {
+    const { connection, from, isDivided } = this.#options;
+    try {
+      const { stream, slot } = await connection.stream(storedRowsWatchMethod, { metadata });
+      if (this.#hasEnded) return stream.cancel();
+      [this.#stream, this.#slot] = [stream, slot];
+      stream.onMessage = (message) => this.#receive(message);
+      stream.onEnd = (status) => this.#onConnectionLost(status);
+      this.#failOverIfSilent(slot);
+      stream.send({ createRequest: { key: allKeys, rangeEnd: allKeys, startRevision: from, fragment: isDivided } });
+    } catch (error) {
+      this.end(error as Error);
+    }
+  }
+
+  #onConnectionLost(status: Status, hangs = false): void {
+    if (isStaleToken(etcdErrorName(status)) && this.#login()) return;
+    const error = new EtcdError(new RpcError(status), this.endpoint);
+    if (this.isConfirmed) this.loss = error;
+    this.fail(this.isConfirmed ? undefined : error, hangs);
+  }
+
+  /** Opens the watch again with a new token. @returns false if that would not help */
+  #login(): boolean {
+    if (this.#hasNewToken || !this.#options.connection.forgetToken()) return false;
+    this.#hasNewToken = true;
+    this.#drop();
+    void this.#open();
+    return true;
+  }
+
+  #receive({ canceled, cancelReason, compactRevision, created, fragment, rows }: RowWatchResponse): void {
+    if (canceled) {
+      if (created && isStaleTokenCancelReason(cancelReason) && this.#login()) return;
+      return this.end(new WatchCanceledError(cancelReason || 'the member canceled the watch', compactRevision));
+    }
+    if (created) {
+      this.isConfirmed = true;
+      clearTimeout(this.#timer);
+    }
+    if (rows.length === 0) return;
+    const whole = this.#whole.take(rows, fragment);
+    if (whole.length === 0) return;
+    try {
+      this.#options.take(whole);
+    } catch (error) {
+      this.end(error as Error);
+    }
+  }
+}

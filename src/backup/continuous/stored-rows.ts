@@ -1,0 +1,149 @@
+/**
+ * Reads the messages of a watch so that each changed key comes as its whole row, as the server
+ * stores it. Decoding and encoding every row would cost a third of a backup's CPU time.
+ */
+import { type WatchRequest, WatchResponse } from '../../api/gen/etcdserverpb.ts';
+import { type MethodDef, Watch } from '../../api/gen/methods.ts';
+import { Event_EventType } from '../../api/gen/mvccpb.ts';
+import { ProtoDecodeError, ProtoReader } from '../../api/proto-io.ts';
+import type { ChangedRow } from './segment-records.ts';
+
+export interface WatchedRow extends ChangedRow {
+  /** The revision of the change. */
+  readonly main: number;
+  /** 0 if the key has no lease. */
+  readonly lease: bigint;
+}
+
+/** A message of the server. Of its header only the revision is read, and `events` stays empty. */
+export interface RowWatchResponse extends WatchResponse {
+  readonly rows: WatchedRow[];
+}
+
+const noEvents: WatchResponse['events'] = [];
+
+const response: MethodDef<WatchRequest, RowWatchResponse>['response'] = {
+  ...WatchResponse,
+  create: () => message([]),
+  decode: (body) => {
+    const row = decodeSinglePutResponse(body);
+    if (row === undefined) return decodeRowsResponse(new ProtoReader(body), body.length);
+    return message([row]);
+  },
+  read: decodeRowsResponse,
+};
+
+/** V8 handles copies of an object's fields much more slowly than this. */
+function message(rows: WatchedRow[]): RowWatchResponse {
+  return {
+    header: undefined,
+    watchId: 0,
+    created: false,
+    canceled: false,
+    compactRevision: 0,
+    cancelReason: '',
+    fragment: false,
+    events: noEvents,
+    rows,
+  };
+}
+
+export const storedRowsWatchMethod: MethodDef<WatchRequest, RowWatchResponse> = { ...Watch.watch, response };
+
+/** Reads the usual message of an etcd: one written key. Returns undefined for all others. */
+function decodeSinglePutResponse(b: Uint8Array): WatchedRow | undefined {
+  // The header, of which nothing is needed, and the id of the watch, which is 0.
+  let at = b[0] === 10 && (b[1] as number) < 128 ? 2 + (b[1] as number) : 0;
+  if (b[at++] !== 90) return undefined;
+  let length = 0;
+  let scale = 1;
+  for (; (b[at] as number) > 127; scale *= 128) length += ((b[at++] as number) - 128) * scale;
+  length += (b[at++] as number) * scale;
+  return at + length === b.length ? decodePlainPutEvent(b, at, b.length) : undefined;
+}
+
+/**
+ * Reads the usual event: a written key without a lease, with the fields in the order of their
+ * numbers. Returns undefined for all others. Half a backup's changes arrive before V8 has optimised
+ * many small functions, so this is a single one.
+ */
+function decodePlainPutEvent(b: Uint8Array, begin: number, end: number): WatchedRow | undefined {
+  let at = begin;
+  // An event without a type: the key was written.
+  if (b[at++] !== 18) return undefined;
+  let length = 0;
+  let scale = 1;
+  for (; (b[at] as number) > 127; scale *= 128) length += ((b[at++] as number) - 128) * scale;
+  length += (b[at++] as number) * scale;
+  const from = at;
+  if (at + length !== end || b[at++] !== 10 || (b[at] as number) > 127) return undefined;
+  at += 1 + (b[at] as number);
+  if (b[at++] !== 16) return undefined;
+  while ((b[at] as number) > 127) at++;
+  if (b[++at] !== 24) return undefined;
+  let main = 0;
+  at++;
+  for (scale = 1; (b[at] as number) > 127; scale *= 128) main += ((b[at++] as number) - 128) * scale;
+  main += (b[at++] as number) * scale;
+  if (b[at++] !== 32) return undefined;
+  while ((b[at] as number) > 127) at++;
+  at++;
+  if (b[at++] !== 42) return undefined;
+  length = 0;
+  for (scale = 1; (b[at] as number) > 127; scale *= 128) length += ((b[at++] as number) - 128) * scale;
+  length += (b[at++] as number) * scale;
+  // Without a lease, the value is the end.
+  return at + length === end ? { tombstone: false, value: b.subarray(from, end), main, lease: 0n } : undefined;
+}
+
+/** Fields by their tags: number × 8 + wire type (`proto/rpc.proto`, `proto/kv.proto`). */
+function decodeRowsResponse(r: ProtoReader, end: number): RowWatchResponse {
+  const m = response.create();
+  while (r.pos < end) {
+    const tag = r.varint32();
+    if (tag === 90) m.rows.push(decodeEventRow(r, r.messageEnd()));
+    else if (tag === 10) r.pos = r.messageEnd();
+    else if (tag === 16) m.watchId = r.int64();
+    else if (tag === 24) m.created = r.bool();
+    else if (tag === 32) m.canceled = r.bool();
+    else if (tag === 40) m.compactRevision = r.int64();
+    else if (tag === 50) m.cancelReason = r.string();
+    else if (tag === 56) m.fragment = r.bool();
+    else r.skip(tag);
+  }
+  return checkAtEnd(m, r, end);
+}
+
+function decodeEventRow(r: ProtoReader, end: number): WatchedRow {
+  const written = decodePlainPutEvent(r.buf, r.pos, end);
+  if (written !== undefined) {
+    r.pos = end;
+    return written;
+  }
+  let [type, from, to, keyFrom, keyTo, main, lease] = [0, 0, 0, 0, 0, 0, 0n];
+  while (r.pos < end) {
+    const tag = r.varint32();
+    if (tag === 8) type = r.int32();
+    else if (tag === 18) {
+      to = r.messageEnd();
+      from = r.pos;
+      while (r.pos < to) {
+        const at = r.pos;
+        const field = r.varint32();
+        if (field === 10) [keyFrom, keyTo] = [at, (r.pos = r.messageEnd())];
+        else if (field === 24) main = r.int64();
+        else if (field === 48) lease = r.bigInt64();
+        else r.skip(field);
+      }
+      if (r.pos !== to) throw new ProtoDecodeError('field runs past the end of its message');
+    } else r.skip(tag);
+  }
+  const tombstone = type === Event_EventType.DELETE;
+  // The store keeps only the key of a deletion.
+  return checkAtEnd({ tombstone, value: tombstone ? r.buf.subarray(keyFrom, keyTo) : r.buf.subarray(from, to), main, lease }, r, end);
+}
+
+function checkAtEnd<T>(message: T, r: ProtoReader, end: number): T {
+  if (r.pos !== end) throw new ProtoDecodeError('field runs past the end of its message');
+  return message;
+}

@@ -1,0 +1,88 @@
+/**
+ * Checksums of the newest revisions of a line. A run that reconnects, or continues the line of an
+ * earlier run, first compares these revisions. If their content differs, the cluster was restored
+ * or created again in the meantime, and has used the same revisions for other changes.
+ */
+import { crc32c } from '../../base/crc32c.ts';
+import type { ChangedRow } from './segment-records.ts';
+
+/**
+ * Must not be too small: if a client regularly writes the same value to the same key, many
+ * revisions differ only in the key's version.
+ */
+export const tailChecksumsMax = 64;
+const plainChecksumDigits = 8;
+/**
+ * If the pieces are encrypted, only eight bits of each checksum are stored, so that nobody can use
+ * them to test guesses of a value.
+ */
+const encryptedChecksumDigits = 2;
+/**
+ * The checksum of a smaller revision is computed when it is asked for, since few ever are. The rows
+ * stay in memory until then.
+ */
+const rowBytesKept = 4096;
+
+function computeChecksum(rows: readonly ChangedRow[]): number {
+  let sum = rows.length;
+  for (const { tombstone, value } of rows) sum = crc32c(sum + Number(tombstone), value);
+  return sum;
+}
+
+/**
+ * A checksum, or the small rows from which it is computed when needed. Checksums read from a place
+ * are text, and may be shortened.
+ */
+type LazyChecksum = number | string | readonly ChangedRow[];
+
+function formatChecksum(sum: LazyChecksum): string {
+  if (typeof sum === 'string') return sum;
+  return (typeof sum === 'number' ? sum : computeChecksum(sum)).toString(16).padStart(plainChecksumDigits, '0');
+}
+
+export class ChainTailChecksums {
+  /** The newest revision. For a new line, the revision before its first change. */
+  #last: number;
+  /**
+   * Checksums of consecutive revisions; the last one is that of the newest revision. Up to twice as
+   * many as are used: to remove the oldest one each time would move all others.
+   */
+  #sums: LazyChecksum[];
+
+  constructor(last: number, sums: readonly string[] = []) {
+    this.#last = last;
+    this.#sums = [...sums];
+  }
+
+  get last(): number {
+    return this.#last;
+  }
+
+  /** The oldest revision with a known checksum; if there are none, the newest revision. */
+  get first(): number {
+    return this.#sums.length === 0 ? this.#last : this.#last - Math.min(this.#sums.length, tailChecksumsMax) + 1;
+  }
+
+  /** Adds the next revision. */
+  add(rows: readonly ChangedRow[]): void {
+    this.#last++;
+    let bytes = 0;
+    for (const { value } of rows) bytes += value.length;
+    this.#sums.push(bytes > rowBytesKept ? computeChecksum(rows) : rows);
+    if (this.#sums.length >= 2 * tailChecksumsMax) this.#sums = this.#sums.slice(-tailChecksumsMax);
+  }
+
+  /**
+   * Whether a revision has the same content as before. Returns true if the revision is too old to
+   * compare.
+   */
+  matchesRevision(main: number, rows: readonly ChangedRow[]): boolean {
+    const known = main < this.first ? undefined : this.#sums.at(main - this.#last - 1);
+    return known === undefined || formatChecksum(rows).startsWith(formatChecksum(known));
+  }
+
+  sums(sealed: boolean): string[] {
+    const texts = this.#sums.slice(-tailChecksumsMax).map(formatChecksum);
+    return sealed ? texts.map((sum) => sum.slice(0, encryptedChecksumDigits)) : texts;
+  }
+}

@@ -1,0 +1,103 @@
+/** All keys that the user gave to decrypt backups. */
+import type { DiskFile } from '../../base/disk.ts';
+import { ageKeyId, type AgeSecrets, isAgeFile, openAgeFile, ageIdentityToRecipient } from './age-file.ts';
+import { BackupError } from '../backup-error.ts';
+import type { Manifest } from '../catalog.ts';
+import { type BackupSecretKey, SecretKeyDecryptingFile, readSecretKeyId } from './encrypted-file.ts';
+
+export interface KeyRingOptions extends AgeSecrets {
+  readonly key: BackupSecretKey | undefined;
+  /** How earlier releases may have read the same key file. */
+  readonly legacyKeys?: readonly BackupSecretKey[];
+  /** Accept unencrypted backups even if keys are given. */
+  readonly allowUnencrypted: boolean;
+}
+
+export class DecryptionKeyRing {
+  readonly #options: KeyRingOptions;
+  readonly #recipients: readonly string[];
+
+  private constructor(options: KeyRingOptions, recipients: readonly string[]) {
+    this.#options = options;
+    this.#recipients = recipients;
+  }
+
+  /** @throws BackupError if an identity is invalid */
+  static async of(options: KeyRingOptions): Promise<DecryptionKeyRing> {
+    return new DecryptionKeyRing(options, await Promise.all(options.identities.map(ageIdentityToRecipient)));
+  }
+
+  get #empty(): boolean {
+    const { key, identities, passphrase } = this.#options;
+    return key === undefined && identities.length === 0 && passphrase === undefined;
+  }
+
+  /** Whether the backup is encrypted and the user gave no key at all. */
+  lacksKeyFor(entry: Pick<Manifest, 'keyId'>): boolean {
+    return entry.keyId !== undefined && this.#empty;
+  }
+
+  /** Whether `check` accepts the backup. */
+  fits(entry: Manifest): boolean {
+    try {
+      this.check(entry);
+      return true;
+    } catch (error) {
+      if (error instanceof BackupError) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Checks by means of the entry whether these keys can decrypt the backup, so that a wrong key is
+   * reported before gigabytes are downloaded. @throws BackupError
+   */
+  check({ name, keyId, recipients }: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): void {
+    const { key, allowUnencrypted, passphrase } = this.#options;
+    if (keyId === undefined) {
+      if (this.#empty || allowUnencrypted) return;
+      throw new BackupError(
+        `${name} is not encrypted, though a key was given: anybody who can write to the place may have put it there`,
+        '--allow-unencrypted takes it all the same',
+      );
+    }
+    if (keyId !== ageKeyId) {
+      if (key === undefined) throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command');
+      if (this.#keyWithId(keyId) === undefined)
+        throw new BackupError(`${name} was encrypted with the key ${keyId}, and this one is ${key.id}`);
+      return;
+    }
+    // An entry that was made again does not list the recipients.
+    if (recipients === undefined && !this.#empty) return;
+    if (recipients?.length === 0) {
+      if (passphrase === undefined) throw new BackupError(`${name} is encrypted with a passphrase`, 'give --passphrase-file');
+    } else if (recipients === undefined || !recipients.some((one) => this.#recipients.includes(one)))
+      throw new BackupError(
+        `${name} is encrypted${recipients === undefined ? '' : ` for ${recipients.join(', ')}`}`,
+        'give the secret key that belongs to it by --identity-file',
+      );
+  }
+
+  /**
+   * Returns the snapshot in a backup file. Closing the snapshot closes the file; if this call
+   * fails, the file stays open. @throws BackupError
+   */
+  async open(file: DiskFile, entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): Promise<DiskFile> {
+    this.check(entry);
+    if (entry.keyId === undefined) return file;
+    if (entry.keyId === ageKeyId) return openAgeFile(file, this.#options);
+    const key = this.#keyWithId(entry.keyId);
+    if (key === undefined) throw new BackupError(`${entry.name} is encrypted`);
+    return new SecretKeyDecryptingFile(file, key);
+  }
+
+  #keyWithId(id: string): BackupSecretKey | undefined {
+    const { key, legacyKeys = [] } = this.#options;
+    return [key, ...legacyKeys].find((one) => one?.id === id);
+  }
+}
+
+/** Detects the encryption of a file from its first bytes. */
+export function detectEncryptionKeyId(file: DiskFile): string | undefined {
+  return isAgeFile(file) ? ageKeyId : readSecretKeyId(file);
+}

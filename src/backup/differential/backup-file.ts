@@ -1,0 +1,187 @@
+/** Opens backups, whole ones and those that continue a whole one, for everything that reads them. */
+import type { DiskFile } from '../../base/disk.ts';
+import type { BackendBuilder } from '../../store/backend.ts';
+import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
+import { BackupError } from '../backup-error.ts';
+import type { Manifest } from '../catalog.ts';
+import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
+import { hashBackupFile } from '../take-backup.ts';
+import type { BackupContext } from '../../commands/backup/open-storage.ts';
+import type { BackupStorage } from '../storage/storage.ts';
+import { withDisplayPath } from '../file-overlay.ts';
+import { DifferentialBackup, type FullBackupRef } from './differential-backup.ts';
+import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
+
+/** The decrypted snapshot file of a backup, or of the whole one that it continues. */
+export interface DecryptedBackup extends DiskFile {
+  /** What the backup has beyond this file. */
+  readonly difference?: DifferentialBackup;
+}
+
+/** A backup with its own file as the place has it, which may be encrypted. */
+export interface OpenedBackup extends DecryptedBackup {
+  readonly stored: DiskFile;
+}
+
+/** The whole backup that another one needs is damaged, so that neither can be restored. */
+export class FullBackupCorruptError extends BackupError {}
+
+/** A sound snapshot, but not the one that the entry describes. */
+export class ManifestMismatchError extends BackupError {}
+
+const checksumMismatchText = 'its checksum is another one: it was altered, or is another file than it was';
+
+type Tools = Pick<BackupContext, 'offline' | 'tool'>;
+type ContentVisitor = Pick<BackendBuilder, 'addRow' | 'addEntry'>;
+
+/**
+ * Checks several backups that need the same whole one, which is fetched and read only once for
+ * them.
+ */
+export class FullBackupCache {
+  #last: { readonly name: string; readonly file: DiskFile; rows?: Uint8Array } | undefined;
+
+  async open({ name }: FullBackupRef, open: () => Promise<DiskFile>): Promise<DiskFile> {
+    if (this.#last?.name !== name) {
+      this.close();
+      this.#last = { name, file: await open() };
+    }
+    const { file } = this.#last;
+    return { ...withDisplayPath(file, file.path), close: () => undefined };
+  }
+
+  /** Like `verifyBackupContent`. For a difference, `see` is called only with its own rows. */
+  async check(tools: Tools, file: DecryptedBackup, see?: ContentVisitor): Promise<{ readonly revision: number }> {
+    const { difference } = file;
+    if (difference === undefined || this.#last === undefined) return verifyBackupContent(tools, file, see);
+    const { offline, tool } = tools;
+    const { revision } = await offline.checkSnapshotRestorable(tool, difference.snapshot, see);
+    const last = this.#last;
+    try {
+      last.rows ??= await withFullBackupErrors(offline, difference, async () => {
+        await verifyFullBackupChecksum(file, difference);
+        return readPackedRows(tools, file);
+      });
+    } catch (error) {
+      if (!(error instanceof TooManyRetainedRowsError)) throw error;
+      return verifyBackupContent(tools, file);
+    }
+    difference.checkRows(last.rows);
+    return { revision: Math.max(revision, difference.since.revision) };
+  }
+
+  close(): void {
+    this.#last?.file.close();
+    this.#last = undefined;
+  }
+}
+
+/**
+ * Closing the result closes all files. @param last  shares the whole backup with others that need
+ * it. @throws BackupError
+ */
+export async function openBackup(
+  place: BackupStorage,
+  entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>,
+  keys: DecryptionKeyRing,
+  last?: FullBackupCache,
+): Promise<OpenedBackup> {
+  const stored = await openStoredFile(place, entry);
+  try {
+    const file = await attachFullBackup(place, await keys.open(stored, entry), keys, last);
+    const { difference } = file;
+    return { ...withDisplayPath(file, file.path), ...(difference && { difference }), stored };
+  } catch (error) {
+    stored.close();
+    throw error;
+  }
+}
+
+const openStoredFile = async (place: BackupStorage, { name }: Pick<Manifest, 'name'>): Promise<DiskFile> =>
+  withDisplayPath(await place.open(name), `${place.name}/${name}`);
+
+/** Adds the whole backup, if a decrypted file needs one. @throws BackupError if that is not there */
+export async function attachFullBackup(place: BackupStorage, file: DiskFile, keys: DecryptionKeyRing, last?: FullBackupCache): Promise<DecryptedBackup> {
+  const difference = DifferentialBackup.in(file);
+  if (difference === undefined) return file;
+  const { since } = difference;
+  const found = await place.stat(since.name);
+  if (found?.bytes !== since.bytes)
+    throw new BackupError(`${file.path} needs ${since.name}, which is ${found === undefined ? 'missing' : 'another file than it was'}`);
+  const open = async (): Promise<DiskFile> => openFullBackup(place, since, keys, since.sha256);
+  const whole = await (last?.open(since, open) ?? open());
+  const close = (): void => {
+    whole.close();
+    file.close();
+  };
+  return { ...withDisplayPath(whole, whole.path), close, difference };
+}
+
+/**
+ * The decrypted content of a whole backup that another one needs.
+ * @param sha256  checked if the file is encrypted: the same key also opens other backups that
+ * somebody may have put in its place
+ * @throws BackupError
+ */
+async function openFullBackup(place: BackupStorage, entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>, keys: DecryptionKeyRing, sha256: string): Promise<DiskFile> {
+  const file = await openStoredFile(place, entry);
+  try {
+    if (entry.keyId !== undefined && (await hashBackupFile(file)).sha256 !== sha256)
+      throw new BackupError(`${file.path} was altered or damaged, or is another file than it was`);
+    return await keys.open(file, entry);
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+}
+
+/** The content of a backup, given that of its file. */
+export const mergeBackupContent = ({ difference }: DecryptedBackup, snapshot: StoreContent): StoreContent => difference?.over(snapshot) ?? snapshot;
+
+/**
+ * Reads a whole backup as a restore would. @param see  is called with all rows and entries
+ * @throws OfflineToolError, BackupError
+ */
+export async function verifyBackupContent({ offline, tool }: Tools, file: DecryptedBackup, see?: ContentVisitor): Promise<{ readonly revision: number }> {
+  const { difference } = file;
+  if (difference === undefined) return offline.checkSnapshotRestorable(tool, file, see);
+  await offline.checkSnapshotRestorable(tool, difference.snapshot);
+  return withFullBackupErrors(offline, difference, async () => {
+    await verifyFullBackupChecksum(file, difference);
+    return offline.checkSnapshotRestorable(tool, file, see, (whole) => difference.over(whole));
+  });
+}
+
+/**
+ * Checks that the file is the one that the entry describes. With another snapshot in its place, the
+ * changes behind the backup would give a mixture of two stores. @throws ManifestMismatchError
+ */
+export async function verifyAgainstManifest({ stored }: OpenedBackup, { sha256, isAltered }: Manifest): Promise<void> {
+  // The checksum in an altered entry may be wrong.
+  if (isAltered !== true && (await hashBackupFile(stored)).sha256 !== sha256) throw new ManifestMismatchError(checksumMismatchText);
+}
+
+/**
+ * Another snapshot in place of the whole backup would give a mixture of two stores. `opened` has
+ * checked encrypted ones. @throws BackupError
+ */
+async function verifyFullBackupChecksum(whole: DiskFile, { since }: DifferentialBackup): Promise<void> {
+  if (since.keyId === undefined && (await hashBackupFile(whole)).sha256 !== since.sha256) throw new BackupError(checksumMismatchText);
+}
+
+/** Names the whole backup in the errors that reading it causes. @throws FullBackupCorruptError */
+async function withFullBackupErrors<T>({ OfflineToolError }: Tools['offline'], { since }: DifferentialBackup, read: () => Promise<T>): Promise<T> {
+  try {
+    return await read();
+  } catch (error) {
+    if (!(error instanceof OfflineToolError || error instanceof BackupError)) throw error;
+    throw new FullBackupCorruptError(`it needs ${since.name}, which is damaged: ${error.message}`, undefined, { cause: error });
+  }
+}
+
+/** Reads a whole backup. @returns its rows, packed. @throws TooManyRetainedRowsError, OfflineError */
+async function readPackedRows({ offline, tool }: Tools, whole: DiskFile): Promise<Uint8Array> {
+  const rows = new RetainedRowSet();
+  await offline.checkSnapshotRestorable(tool, whole, { addRow: ({ main, sub }) => rows.addRow(main, sub), addEntry: () => undefined });
+  return rows.pack();
+}

@@ -1,0 +1,42 @@
+/** Decides from the catalog alone how recent the newest restorable state is, and whether its recorder is stalled. */
+import { formatDuration } from '../base/duration.ts';
+import type { Manifest } from './catalog.ts';
+import type { RecoveryWindow } from './restore/recovery-windows.ts';
+
+export interface BackupFreshness {
+  /** All changes up to this time and revision can be restored. */
+  readonly untilMs: number;
+  readonly revision: number;
+  /** Why the recorder stores no later changes. */
+  readonly fault: string | undefined;
+}
+
+/**
+ * A fault counts only for the newest state: a chain that a later backup has superseded keeps its last one for ever.
+ * @param latestMs  later times come from a wrong clock, and would hide a stopped job until then
+ * @returns undefined if there is no backup with a plausible time
+ */
+export function assessBackupFreshness(
+  entries: readonly Pick<Manifest, 'timeMs' | 'revision'>[],
+  spans: readonly Pick<RecoveryWindow, 'until' | 'to' | 'fault'>[],
+  latestMs: number,
+): BackupFreshness | undefined {
+  // The sort is stable, so a chain without changes takes precedence over its own base.
+  const states: BackupFreshness[] = [
+    ...spans.map(({ until, to, fault }) => ({ untilMs: Date.parse(until), revision: to, fault })),
+    ...entries.map(({ timeMs, revision }) => ({ untilMs: timeMs, revision, fault: undefined })),
+  ];
+  return states.filter(({ untilMs }) => untilMs <= latestMs).sort((a, b) => b.untilMs - a.untilMs)[0];
+}
+
+export function describeBackupFreshness(
+  state: BackupFreshness | undefined,
+  { nowMs, ageMsMax }: { readonly nowMs: number; readonly ageMsMax: number },
+): { readonly isOk: boolean; readonly text: string } {
+  if (state === undefined)
+    return { isOk: false, text: 'no backup has a time in the past: check the clocks of this machine and of the job' };
+  const ageMs = Math.max(0, nowMs - state.untilMs);
+  const facts = `stored up to ${new Date(state.untilMs).toISOString()} (${formatDuration(Math.round(ageMs / 1000) * 1000)} ago), revision ${state.revision}`;
+  if (state.fault !== undefined) return { isOk: false, text: `stalled: ${facts}; no later changes are stored: ${state.fault}` };
+  return ageMs > ageMsMax ? { isOk: false, text: `too old: ${facts}; check the backup job` } : { isOk: true, text: `fresh: ${facts}` };
+}

@@ -1,0 +1,108 @@
+/** Finds out which earlier backup a snapshot continues. `fingerprint.ts` describes how. */
+import { randomBytes } from 'node:crypto';
+import type { DiskFile } from '../../base/disk.ts';
+import { BackupError, describeStorageError } from '../backup-error.ts';
+import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import type { BackupEncryption } from '../crypto/encryption.ts';
+import type { BackupResult } from '../take-backup.ts';
+import type { BackupStorage } from '../storage/storage.ts';
+import { ContainedBackupSet, buildContainmentFields } from './containment-proof.ts';
+import { backupHistoryId, canPositionPrecede, type FingerprintedBackup, Fingerprinter } from './fingerprint.ts';
+
+/** Nothing proves that the store has everything in the whole backup that was to be continued. */
+export class BaseMismatch extends BackupError {
+  constructor({ name }: Manifest) {
+    super(`nothing shows that this cluster goes on from ${name}`);
+  }
+}
+
+export interface BackupHistoryOptions {
+  readonly place: BackupStorage;
+  readonly clusterId: string;
+  /**
+   * The snapshot is from a corrupt member. It can then replace only earlier backups of corrupt
+   * members.
+   */
+  readonly corrupt?: boolean;
+  /** The cluster did not accept this backup's mark. */
+  readonly unmarked?: boolean;
+  /**
+   * Lines of which the cluster has lost the last changes. It does not continue their histories, even
+   * if the snapshot contains all their backups.
+   */
+  readonly lostLines?: ReadonlySet<string> | undefined;
+  /** The snapshot has only the rows after this whole backup. */
+  readonly since?: Manifest | undefined;
+  /** Encryption of the new backup. */
+  readonly key: BackupEncryption | undefined;
+  check(snapshot: DiskFile, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
+  /** Called with messages for the user. */
+  tell(line: string): void;
+}
+
+type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> & Required<Pick<BackupResult, 'marksServed'>>;
+
+/** Reads a whole snapshot. @throws errors of `check`; NotContinued */
+export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {
+  const { place, clusterId, corrupt = false, unmarked = false, lostLines, since, check, tell } = options;
+  const catalogue = await readBackupCatalog(place);
+  const entries = catalogue.entries.filter((e) => e.clusterId === clusterId && (corrupt || e.corrupt !== true));
+  const earlier = entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }]));
+  const known = earlier.length > 0 ? earlier : await fingerprintLegacyBackup(entries, options);
+  const tracer = new Fingerprinter(known);
+  // A compaction may have removed the row of the newest revision.
+  const revision = Math.max((await check(snapshot, tracer)).revision, tracer.revision, since?.revision ?? 0);
+  const trace = tracer.trace(options.key !== undefined || since !== undefined);
+  if (tracer.hasMarkerLease && catalogue.entries.length + catalogue.problems.length === 0)
+    tell(
+      `${place.name} had no backup, though this cluster was backed up before: if that was to this place, its disk is not mounted, or the name is wrong`,
+    );
+  const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
+  // Without a mark of its own, this backup leaves the earlier marks as the next one's proof.
+  const proof = { ...buildContainmentFields(proven, entries, since?.name), marksServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases };
+  const nearest = tracer.findPredecessor(revision);
+  const isLost = entries.some(
+    (e) => e.line !== undefined && lostLines?.has(e.line) === true && nearest !== undefined && backupHistoryId(e) === backupHistoryId(nearest),
+  );
+  const from = isLost ? undefined : nearest;
+  if (since !== undefined) {
+    const contained = new ContainedBackupSet(entries);
+    contained.addContentOf(proof);
+    if (!contained.has(since) || from === undefined || backupHistoryId(from) !== backupHistoryId(since)) throw new BaseMismatch(since);
+  }
+  // If the earlier backup has no history id, the new one has none either. Early versions wrote no
+  // id.
+  if (from !== undefined) return { revision, ...(from.history === undefined ? {} : { history: from.history }), ...proof, trace };
+  const [last] = known;
+  // The data of a corrupt member says nothing about the history of the cluster.
+  if (last !== undefined && !corrupt) {
+    const unclear = !isLost && canPositionPrecede(last, { revision, trace });
+    const why = unclear
+      ? `nothing shows that this cluster goes on from ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
+      : `this cluster does not go on from ${last.name}, revision ${last.revision}: it was made anew or restored since`;
+    tell(`${why}; what was backed up before is kept apart, and its newest backup always stays`);
+  }
+  return { revision, history: randomBytes(8).toString('hex'), ...proof, trace };
+}
+
+/**
+ * If no entry has a trace, because other versions wrote them, reads the backup with the highest
+ * revision again to create one.
+ */
+async function fingerprintLegacyBackup(entries: readonly Manifest[], { place, key, check, tell }: BackupHistoryOptions): Promise<(FingerprintedBackup & Manifest)[]> {
+  const [furthest] = [...entries].sort((a, b) => b.revision - a.revision);
+  if (furthest === undefined) return [];
+  try {
+    const file = await place.open(furthest.name);
+    try {
+      const tracer = new Fingerprinter();
+      await check(furthest.keyId === undefined || key?.open === undefined ? file : key.open(file), tracer);
+      return [{ ...furthest, revision: tracer.revision, trace: tracer.trace(false) }];
+    } finally {
+      file.close();
+    }
+  } catch (error) {
+    tell(`${furthest.name} cannot be compared with this backup, and is kept apart: ${describeStorageError(error)}`);
+    return [];
+  }
+}

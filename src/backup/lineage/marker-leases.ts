@@ -1,0 +1,72 @@
+/**
+ * Grants and revokes the leases that serve as marks of backups; `containment-proof.ts` describes their purpose.
+ * A backup without a mark is just as good, but earlier backups are then kept longer.
+ */
+import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
+import { Lease } from '../../api/gen/methods.ts';
+import { Code, RpcError } from '../../api/status.ts';
+import type { Client } from '../../client/client.ts';
+import { resolveEndpoints } from '../../commands/cli/client-options.ts';
+import type { CommandInvocation } from '../../commands/cli/invocation.ts';
+import { createEndpointClient } from '../../commands/cluster/each-endpoint.ts';
+import { markerLeaseTtlSeconds } from './containment-proof.ts';
+
+/** A database grows by whole pages. This is more than a lease needs. */
+const headroomBytes = 64 * 1024;
+
+/**
+ * @returns whether the cluster has the mark
+ * @param client  connection to the member that delivered the snapshot
+ * @param term  raft term before the snapshot. If it has changed since, the member may have been
+ * forced to continue from an older state
+ */
+export async function grantMarker(client: Client, lease: bigint, term: number, timeoutMs: number): Promise<boolean> {
+  try {
+    const { header } = await client.call(Lease.leaseGrant, { ID: lease, TTL: markerLeaseTtlSeconds }, { timeoutMs });
+    if (header?.raftTerm === term) return true;
+    await client.call(Lease.leaseRevoke, { ID: lease }, { timeoutMs });
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+  }
+  return false;
+}
+
+/**
+ * Whether the member has space for another lease. If it had none, it would raise the NOSPACE alarm
+ * in the whole cluster, and a backup must never cause that. Members before 3.6 do not report their
+ * quota.
+ */
+export function hasQuotaForMarkerLease({ dbSize, dbSizeQuota }: Pick<StatusResponse, 'dbSize' | 'dbSizeQuota'>): boolean {
+  return dbSizeQuota <= 0 || dbSize + headroomBytes < dbSizeQuota;
+}
+
+/**
+ * Revokes marks that are no longer needed, or whose backup was not completed. Asks all endpoints at
+ * once; the first answer is enough. The ids are read from the place, where others may write. So a
+ * lease that is not a mark is left alone, since revoking it would delete keys.
+ */
+export async function revokeMarkerLeases(inv: CommandInvocation, leases: readonly bigint[]): Promise<void> {
+  if (leases.length === 0) return;
+  const endpoints = await resolveEndpoints(inv.flags).catch(() => []);
+  const clients = await Promise.all(endpoints.map((endpoint) => createEndpointClient(inv, endpoint)));
+  try {
+    await Promise.any(clients.map((client) => revokeMarkersVia(client, leases, inv.commandTimeoutMs)));
+  } catch (error) {
+    // If no endpoint answers, the leases simply expire.
+    const unexpected = error instanceof AggregateError ? error.errors.find((one) => !(one instanceof RpcError)) : error;
+    if (unexpected !== undefined) throw unexpected;
+  } finally {
+    for (const client of clients) client.close();
+  }
+}
+
+async function revokeMarkersVia(client: Client, leases: readonly bigint[], timeoutMs: number): Promise<void> {
+  for (const ID of leases) {
+    const { grantedTTL, keys } = await client.call(Lease.leaseTimeToLive, { ID, keys: true }, { timeoutMs });
+    if (grantedTTL !== markerLeaseTtlSeconds || keys.length > 0) continue;
+    await client.call(Lease.leaseRevoke, { ID }, { timeoutMs }).catch((error: unknown) => {
+      // Another endpoint has already revoked it.
+      if (!(error instanceof RpcError) || error.code !== Code.NotFound) throw error;
+    });
+  }
+}

@@ -1,0 +1,49 @@
+/** Serves `/metrics`, `/readyz` and `/livez` for `backup run --listen-metrics-urls`. */
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import { badArgsError, CommandError, ExitCode } from '../commands/process/exit.ts';
+import type { BackupJobStatus } from './job-status.ts';
+
+/** Scrapers and probes need a few. More would take descriptors from the backups. */
+const connectionsMax = 64;
+const idleMsMax = 60_000;
+
+/** @returns a function that closes the listeners. @throws CommandError for an invalid URL, or if it cannot listen */
+export async function serveBackupMetrics(urls: readonly string[], status: BackupJobStatus): Promise<() => void> {
+  const addresses = urls.map(parseListenUrl);
+  const servers: Server[] = [];
+  const close = (): void => {
+    for (const server of servers) server.close().closeAllConnections();
+  };
+  for (const address of addresses) {
+    const server = createServer((request, response) => {
+      const [code, body] = respond(request.url?.split('?')[0] ?? '', status);
+      response.writeHead(code, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }).end(body);
+    });
+    server.maxConnections = connectionsMax;
+    server.timeout = idleMsMax;
+    servers.push(server);
+    await once(server.listen(address), 'listening').catch((error: Error) => {
+      close();
+      throw new CommandError(ExitCode.Error, `cannot serve --listen-metrics-urls: ${error.message}`, { cause: error });
+    });
+    // A connection that cannot be accepted must not stop the backups.
+    server.on('error', () => undefined);
+  }
+  return close;
+}
+
+function respond(path: string, status: BackupJobStatus): readonly [code: number, body: string] {
+  if (path === '/metrics') return [200, status.metrics.text()];
+  if (path === '/livez') return [200, 'ok\n'];
+  if (path !== '/readyz') return [404, 'not found; use /metrics, /readyz or /livez\n'];
+  const { problem } = status;
+  return problem === undefined ? [200, 'ok\n'] : [503, `${problem}\n`];
+}
+
+function parseListenUrl(text: string): { readonly host: string; readonly port: number } {
+  const [, host, port] = /^http:\/\/(\[[\da-f:.]+\]|[\w.-]+):(\d{1,5})\/?$/i.exec(text.trim()) ?? [];
+  if (host === undefined || !(Number(port) >= 1 && Number(port) <= 65_535))
+    throw badArgsError(`--listen-metrics-urls takes URLs such as http://127.0.0.1:2382, not ${JSON.stringify(text)}`);
+  return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) };
+}

@@ -1,0 +1,81 @@
+/**
+ * Makes a new entry for a backup that has none, from the backup file and from other entries in the
+ * place.
+ */
+import { randomBytes } from 'node:crypto';
+import { type Manifest, manifestFileName, encodeManifest, parseManifest, parseBackupFileName, readBackupCatalog, timeFromBackupId } from './catalog.ts';
+import type { BackupChainState } from './continuous/chain-state.ts';
+import { readChainStates } from './continuous/chain.ts';
+import { type DecryptionKeyRing, detectEncryptionKeyId } from './crypto/key-ring.ts';
+import { type DecryptedBackup, attachFullBackup } from './differential/backup-file.ts';
+import { hashBackupFile } from './take-backup.ts';
+import type { BackupStorage } from './storage/storage.ts';
+import { manifestListsAsContained, buildContainmentFields, deriveMarkerId } from './lineage/containment-proof.ts';
+import { Fingerprinter } from './lineage/fingerprint.ts';
+import { withDisplayPath } from './file-overlay.ts';
+
+const unknown = 'unknown';
+
+export interface RebuildManifestOptions {
+  readonly keys: DecryptionKeyRing;
+  /** Used if no listed backup continues this one; may be empty. */
+  readonly clusterId: string;
+  /**
+   * Reads a whole snapshot, and passes all of it to the tracer. @throws if the snapshot could not
+   * be restored
+   */
+  check(backup: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
+}
+
+/** Writes an entry for the backup if it can be restored. @throws otherwise */
+export async function rebuildManifest(place: BackupStorage, name: string, { keys, clusterId, check }: RebuildManifestOptions): Promise<Manifest> {
+  const stem = parseBackupFileName(name)?.stem ?? '';
+  const files = await place.list();
+  const { entries } = await readBackupCatalog(place, files);
+  const file = withDisplayPath(await place.open(name), name);
+  try {
+    const sum = await hashBackupFile(file);
+    // With another file in place of a base, the changes behind it would give a mixture of two stores.
+    const isBase = ({ bases, sums }: BackupChainState): boolean => bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
+    const [line, lineState] = [...(await readChainStates(place, files))].find(([, state]) => isBase(state)) ?? [];
+    const keyId = detectEncryptionKeyId(file);
+    const sealed = keyId === undefined ? {} : { keyId };
+    const tracer = new Fingerprinter(entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }])));
+    const backup = await attachFullBackup(place, await keys.open(file, { name, ...sealed }), keys);
+    const found = await check(backup, tracer);
+    const revision = Math.max(found.revision, tracer.revision);
+    const corrupt = tracer.mayBeCorrupt;
+    const from = tracer.findPredecessor(revision);
+    const history = from === undefined ? randomBytes(8).toString('hex') : from.history;
+    const container = entries.find((e) => manifestListsAsContained(e, sum));
+    const ids = [from?.clusterId, container?.clusterId, lineState?.clusterId, clusterId];
+    const text = encodeManifest({
+      name,
+      time: timeFromBackupId(stem),
+      // An earlier backup may have been listed again without its id.
+      clusterId: ids.find((id) => id !== undefined && id !== '' && id !== unknown) ?? unknown,
+      memberId: unknown,
+      host: unknown,
+      version: unknown,
+      revision,
+      ...sum,
+      ...sealed,
+      ...(history === undefined ? {} : { history }),
+      ...(backup.difference === undefined ? {} : { since: backup.difference.since.name }),
+      mark: deriveMarkerId(name),
+      // The same rule as in `identifyBackupHistory`.
+      ...buildContainmentFields(
+        tracer.contained().filter((e) => !corrupt || e.corrupt === true),
+        entries,
+        backup.difference?.since.name,
+      ),
+      ...(corrupt ? { corrupt } : {}),
+      ...(line === undefined ? {} : { line }),
+      trace: tracer.trace(keyId !== undefined),
+    });
+    await place.write(manifestFileName(stem), text);
+    return parseManifest(manifestFileName(stem), text);
+  } finally {
+    file.close();
+  }
+}

@@ -1,0 +1,38 @@
+/** Finds the periods in which every moment can be restored: a backup and all changes after it. */
+import type { Manifest } from '../catalog.ts';
+import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
+import { RestoreGraph } from './restore-planner.ts';
+import { readChainStates } from '../continuous/chain.ts';
+import { backupRevision } from './chain-path.ts';
+
+export interface RecoveryWindow {
+  readonly clusterId: string;
+  readonly line: string;
+  /** First and last revision, both included, and their times. */
+  readonly from: number;
+  readonly to: number;
+  readonly since: string;
+  /** Until this time, there were no further changes. */
+  readonly until: string;
+  /** Why the run does not get later changes. */
+  readonly fault?: string;
+}
+
+/** Sorted from oldest to newest. @param entries  entries of the catalogue */
+export async function findRecoveryWindows(place: BackupStorage, files: readonly StorageFileInfo[], entries: readonly Manifest[]): Promise<RecoveryWindow[]> {
+  const graph = new RestoreGraph(entries, files);
+  const states = await readChainStates(place, files);
+  const spans = graph.chains.flatMap((chain) => {
+    const state = states.get(chain.id);
+    if (state === undefined) return [];
+    return graph.windows(chain).map(({ base, revision: to, timeMs }): RecoveryWindow => {
+      const { fault, timeMs: endMs } = to === state.revision ? state : { fault: undefined, timeMs };
+      const until = new Date(Math.max(base.timeMs, endMs)).toISOString();
+      return { clusterId: base.clusterId, line: chain.id, from: backupRevision(base), to, since: base.time, until, ...(fault && { fault }) };
+    });
+  });
+  return spans.sort((a, b) => (a.since < b.since ? -1 : 1));
+}
+
+export const formatRecoveryWindow = ({ clusterId, from, to, since, until, fault }: RecoveryWindow): string =>
+  `any moment from ${since} (revision ${from}) to ${until} (revision ${to}), cluster ${clusterId}${fault === undefined ? '' : `; ${fault}`}`;

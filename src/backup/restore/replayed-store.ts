@@ -1,0 +1,433 @@
+/** The state of a store at a revision, made of a base and the changes after it. */
+import type { BucketName, RevisionRow, RowScan } from '../../store/backend.ts';
+import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
+import { AlarmMember, AlarmType } from '../../api/gen/etcdserverpb.ts';
+import { Lease } from '../../api/gen/leasepb.ts';
+import type { DiskFile } from '../../base/disk.ts';
+import { readKeyValueFields } from '../../store/revlog/format.ts';
+import { BackupError } from '../backup-error.ts';
+import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
+import type { BackupStorage } from '../storage/storage.ts';
+import { markerLeaseTtlSeconds } from '../lineage/containment-proof.ts';
+import { compactRevisionForRestore } from '../continuous/compactions.ts';
+import { decryptSegment, parseSegmentFile, type ParsedSegmentName, type VerifiedSegment, decompressSegmentRecords } from '../continuous/segment.ts';
+import { type LateChangesRecord, type SegmentRecord, decodeSegmentRecords, SegmentRecordType, type RevisionRecord } from '../continuous/segment-records.ts';
+import type { SegmentScratchFile } from './scratch-file.ts';
+import { readWholeDiskFile } from './scratch-file.ts';
+
+/** TTL for leases whose real TTL is unknown. */
+export const unknownLeaseTtlSeconds = 60;
+
+/**
+ * The recorded time of a change is that of its arrival. It counts as the time of the change, unless
+ * no run had watched the cluster for longer than this, ms. A run that lost its connection knows only
+ * to a few seconds since when.
+ */
+const watchGapMsMin = 10_000;
+
+/** A time or a revision. With neither, all available changes are applied. */
+export interface ReplayTarget {
+  readonly atMs?: number | undefined;
+  readonly revision?: number | undefined;
+}
+
+export interface ChangeLogOptions {
+  readonly place: BackupStorage;
+  readonly keys: DecryptionKeyRing;
+  readonly scratch: SegmentScratchFile;
+  /** Revision of the base. */
+  readonly base: number;
+  /**
+   * Time of the base. A change with an earlier time arrived while a clock was wrong. It gets the
+   * time of the change before it.
+   */
+  readonly sinceMs: number;
+  /** Consecutive pieces that continue from the base. */
+  readonly pieces: readonly ParsedSegmentName[];
+  /**
+   * The next pieces after these. A run does not wait long for the TTL of a lease, so it may be there
+   * (`lease-ttl-collector.ts`).
+   */
+  readonly further?: readonly ParsedSegmentName[];
+  /** See `contiguousSegmentsAfter`. */
+  readonly inexact?: ReadonlySet<string>;
+  readonly moment: ReplayTarget;
+}
+
+/**
+ * A run did not follow the cluster, and recorded afterwards what had changed. Another run may know
+ * the times of these changes.
+ */
+export interface LateRecordedChanges {
+  /** The piece that begins with them; further ones may follow. */
+  readonly piece: string;
+  /** The last of these revisions. */
+  readonly until: number;
+}
+
+/** Revisions that were made while no run followed the cluster. */
+interface WatchGap {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** A change may arrive this much earlier than the snapshot before it, ms. */
+const earlyMsMax = 60_000;
+
+export interface FirstChangeAfterTarget {
+  readonly revision: number;
+  readonly timeMs: number;
+  /**
+   * If set: nobody watched the cluster between this time and `timeMs`, so the change was made at
+   * some moment between them.
+   */
+  readonly sinceMs: number | undefined;
+  /**
+   * The given keys do not open the piece that begins with this change, and ends at `timeMs`. So
+   * further changes in it may have been made before the chosen moment.
+   */
+  readonly isSealed?: boolean;
+}
+
+/** The changes between a base and a chosen moment. Each piece was read completely. */
+export class BackupChangeLog {
+  readonly #after: number;
+  readonly #files: readonly DiskFile[];
+  readonly #watchGaps: readonly WatchGap[];
+  /** The newest revision to restore. */
+  readonly revision: number;
+  /** When that revision arrived; undefined if it is in the base. */
+  readonly timeMs: number | undefined;
+  /** The first change after the chosen moment, if there is one. */
+  readonly next: FirstChangeAfterTarget | undefined;
+  /**
+   * A clock was wrong: this change and later ones are included, although they may have been made
+   * after the chosen time.
+   */
+  readonly doubtfulFrom: number | undefined;
+  /** TTLs of leases that were granted or ended after the base; 0 if the lease has ended. */
+  readonly leases: ReadonlyMap<bigint, number>;
+  /** Leases of changed keys whose TTLs are not in the changes. They may be in the base. */
+  readonly untimed: ReadonlySet<bigint>;
+  /** Up to this revision, the cluster was compacted at the chosen moment; 0 if no compaction was recorded. */
+  readonly compacted: number;
+  /** A key was written after the base, so the cluster had space. */
+  readonly hasPut: boolean;
+  /** The chosen moment is before the base, so the base's newest rows are left out. */
+  readonly isBeforeBase: boolean;
+  readonly late: readonly LateRecordedChanges[];
+  /** Pieces that were replaced by others where possible, since their times are inexact. */
+  readonly inexact: ReadonlySet<string>;
+
+  private constructor(
+    o: Pick<
+      BackupChangeLog,
+      'revision' | 'timeMs' | 'next' | 'doubtfulFrom' | 'leases' | 'untimed' | 'compacted' | 'hasPut' | 'isBeforeBase' | 'late' | 'inexact'
+    > & {
+      after: number;
+      files: readonly DiskFile[];
+      unfollowed: readonly WatchGap[];
+    },
+  ) {
+    this.#after = o.after;
+    this.#files = o.files;
+    this.#watchGaps = o.unfollowed;
+    this.revision = o.revision;
+    this.timeMs = o.timeMs;
+    this.next = o.next;
+    this.doubtfulFrom = o.doubtfulFrom;
+    this.leases = o.leases;
+    this.untimed = o.untimed;
+    this.compacted = o.compacted;
+    this.hasPut = o.hasPut;
+    this.isBeforeBase = o.isBeforeBase;
+    this.late = o.late;
+    this.inexact = o.inexact;
+  }
+
+  /** @throws BackupError if a piece is damaged or missing, or encrypted with another key */
+  static async read(options: ChangeLogOptions): Promise<BackupChangeLog> {
+    const { place, keys, scratch, base, sinceMs, pieces, further = [], inexact = new Set(), moment } = options;
+    const files: DiskFile[] = [];
+    const { atMs = Infinity, revision: wanted = Infinity } = moment;
+    const after = Math.min(base, wanted);
+    /**
+     * The last revision that had arrived by the chosen time, even if the clock gave earlier ones a
+     * later time.
+     */
+    let found: { readonly main: number; readonly timeMs: number } | undefined;
+    let next: FirstChangeAfterTarget | undefined;
+    /** The first change with a later time, and the first one with an impossible time. */
+    let [passed, untimed]: (number | undefined)[] = [];
+    let late: LateChangesRecord | undefined;
+    const unfollowed: WatchGap[] = [];
+    const allLate: LateRecordedChanges[] = [];
+    let knownMs = sinceMs;
+    let read = after;
+    const nowMs = Date.now();
+    for (const { name, from, timeMs: endMs } of pieces) {
+      const piece = await readVerifiedSegment(place, name);
+      const file = await decryptSegment(piece, name, keys, scratch).catch((error: unknown) => {
+        if (!(error instanceof BackupError)) throw error;
+        // It was encrypted with another key, but may begin after the chosen moment.
+        if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
+        if (next !== undefined) return undefined;
+        throw new SegmentCorruptError(name, error);
+      });
+      if (file === undefined) break;
+      files.push(file);
+      for (const record of decodeSegmentRecords(decompressSegmentRecords(file), name)) {
+        if (record.type === SegmentRecordType.late) {
+          late = record;
+          allLate.push({ piece: name, until: late.until });
+        }
+        if (record.type !== SegmentRecordType.revision || record.main <= read) continue;
+        const { main } = record;
+        // Pieces of two machines may overlap. The first one counts.
+        read = main;
+        if (
+          late !== undefined &&
+          main <= late.until &&
+          record.timeMs - late.sinceMs > watchGapMsMin &&
+          !(main <= (unfollowed.at(-1)?.to ?? 0))
+        )
+          unfollowed.push({ from: main, to: late.until });
+        const timeMs = record.timeMs < sinceMs ? knownMs : record.timeMs;
+        knownMs = timeMs;
+        if (main <= wanted && timeMs <= atMs) {
+          found = { main, timeMs };
+          // A time that has not come yet says nothing.
+          if (next !== undefined && next.timeMs <= nowMs) passed ??= next.revision;
+          next = undefined;
+          untimed = record.timeMs < sinceMs - earlyMsMax ? (untimed ?? main) : undefined;
+        } else next ??= { revision: main, timeMs, sinceMs: late !== undefined && main <= late.until ? late.sinceMs : undefined };
+      }
+    }
+    const revision = found?.main ?? after;
+    const leases = readSideRecords(files, after, revision);
+    for (const [i, { name }] of further.entries()) {
+      // The next piece may begin with a compaction that was made before its first change.
+      if (i > 0 && leases.untimed.size === 0) break;
+      const file = await readVerifiedSegment(place, name)
+        .then((piece) => decryptSegment(piece, name, keys, scratch))
+        .catch((error: unknown) => {
+          // All changes are there without it.
+          if (error instanceof BackupError) return undefined;
+          throw error;
+        });
+      if (file !== undefined) addLaterSideRecords(leases, file, revision);
+    }
+    const doubtfulFrom = atMs === Infinity ? undefined : (passed ?? untimed);
+    return new BackupChangeLog({
+      after,
+      files,
+      unfollowed,
+      revision,
+      timeMs: found?.timeMs,
+      next,
+      doubtfulFrom,
+      ...leases,
+      isBeforeBase: after < base,
+      late: allLate,
+      inexact,
+    });
+  }
+
+  /** Whether the recorded time of a change shows when it was made. */
+  hasTimeOf({ main }: RevisionRecord): boolean {
+    return !this.#watchGaps.some(({ from, to }) => main >= from && main <= to);
+  }
+
+  /** Returns each revision once, in order. */
+  *records(): Generator<RevisionRecord, void> {
+    let last = this.#after;
+    for (const file of this.#files)
+      for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path)) {
+        if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
+        if (record.main > this.revision) return;
+        if (record.main !== last + 1) throw new BackupError(`${file.path} lacks revision ${last + 1}`);
+        last = record.main;
+        yield record;
+      }
+  }
+}
+
+/** The piece was listed, but somebody has removed it since. */
+export class SegmentRemovedError extends BackupError {}
+
+/** The piece was changed, damaged or truncated, or was encrypted with another key. */
+export class SegmentCorruptError extends BackupError {
+  readonly piece: string;
+
+  constructor(piece: string, cause: BackupError) {
+    super(cause.message, undefined, { cause });
+    this.piece = piece;
+  }
+}
+
+async function readVerifiedSegment(place: BackupStorage, name: string): Promise<VerifiedSegment> {
+  const bytes = await readWholeStorageFile(place, name);
+  try {
+    return parseSegmentFile(bytes, name);
+  } catch (error) {
+    throw error instanceof BackupError ? new SegmentCorruptError(name, error) : error;
+  }
+}
+
+export async function readWholeStorageFile(place: BackupStorage, name: string): Promise<Buffer> {
+  const file = await place.open(name).catch(async (error: unknown) => {
+    throw (await place.stat(name)) === undefined ? new SegmentRemovedError(`${name} is not in ${place.name} any more`) : error;
+  });
+  try {
+    return readWholeDiskFile(file);
+  } finally {
+    file.close();
+  }
+}
+
+/** See `BackupChangeLog`. */
+interface SideRecords {
+  readonly leases: Map<bigint, number>;
+  readonly untimed: Set<bigint>;
+  compacted: number;
+  readonly hasPut: boolean;
+}
+
+/** Adds TTLs and compactions that were recorded after the chosen moment. */
+function addLaterSideRecords(found: SideRecords, file: DiskFile, revision: number): void {
+  const { leases, untimed } = found;
+  for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path))
+    if (record.type === SegmentRecordType.compaction) found.compacted = Math.max(found.compacted, compactRevisionForRestore(record, revision));
+    else if (record.type === SegmentRecordType.lease && record.ttlSeconds > 0 && untimed.delete(record.id))
+      leases.set(record.id, record.ttlSeconds);
+}
+
+/** The TTL of a lease may be recorded after the lease's keys, since it was requested only then. */
+function readSideRecords(files: readonly DiskFile[], after: number, revision: number): SideRecords {
+  const leases = new Map<bigint, number>();
+  const used = new Set<bigint>();
+  let isLater = false;
+  let compacted = 0;
+  for (const file of files)
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(file), file.path) as Iterable<SegmentRecord>) {
+      if (record.type === SegmentRecordType.revision) {
+        isLater = record.main > revision;
+        if (!isLater && record.main > after)
+          for (const { tombstone, value } of record.rows) if (!tombstone) used.add(readKeyValueFields(value).lease);
+      } else if (record.type === SegmentRecordType.compaction) compacted = Math.max(compacted, compactRevisionForRestore(record, revision));
+      else if (record.type === SegmentRecordType.lease && (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id))))
+        leases.set(record.id, record.ttlSeconds);
+    }
+  const hasPut = used.size > 0;
+  used.delete(0n);
+  for (const id of leases.keys()) used.delete(id);
+  return { leases, untimed: used, compacted, hasPut };
+}
+
+/** The base with its changes, readable like any other store. */
+export class ReplayedStore implements StoreContent {
+  readonly #base: StoreContent;
+  readonly #changes: BackupChangeLog;
+  #leases: StoredLeases | undefined;
+
+  constructor(base: StoreContent, changes: BackupChangeLog) {
+    this.#base = base;
+    this.#changes = changes;
+  }
+
+  get path(): string {
+    return this.#base.path;
+  }
+
+  rows(): RowScan {
+    const { revision } = this.#changes;
+    const base = this.#base.rows();
+    const later = readChangedRows(this.#changes);
+    let isInBase = true;
+    return {
+      next: () => {
+        if (isInBase) {
+          const row = base.next();
+          if (row !== undefined && row.main <= revision) return row;
+          isInBase = false;
+        }
+        return later.next().value ?? undefined;
+      },
+      close: () => base.close(),
+    };
+  }
+
+  /** The number of keys whose lease gets `unknownLeaseTtlSeconds`. */
+  countGuessedKeys(): number {
+    const { guessed } = this.#readLeases();
+    if (guessed.size === 0) return 0;
+    const keys = new Set<string>();
+    const rows = this.rows();
+    for (let row = rows.next(); row !== undefined; row = rows.next()) {
+      const { key, lease } = readKeyValueFields(row.value);
+      keys[guessed.has(lease) ? 'add' : 'delete'](Buffer.from(key).toString('latin1'));
+    }
+    rows.close();
+    return keys.size;
+  }
+
+  /** Leases of all rows. */
+  #usedLeases(): Set<bigint> {
+    const used = new Set<bigint>();
+    const rows = this.rows();
+    for (let row = rows.next(); row !== undefined; row = rows.next()) used.add(readKeyValueFields(row.value).lease);
+    rows.close();
+    used.delete(0n);
+    return used;
+  }
+
+  entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
+    return [...this.walk(bucket)];
+  }
+
+  *walk(bucket: BucketName): Generator<[Uint8Array, Uint8Array], void> {
+    if (bucket === 'lease') return yield* this.#readLeases().entries;
+    // A cluster with the alarm NOSPACE refuses puts, so a later put shows that it was disarmed.
+    for (const entry of this.#base.walk(bucket))
+      if (bucket !== 'alarm' || !this.#changes.hasPut || AlarmMember.decode(entry[0]).alarm !== AlarmType.NOSPACE) yield entry;
+  }
+
+  /**
+   * `guessed`: keys refer to these leases, but nobody knows their TTLs. Either they expired, or the
+   * cluster was lost, before it could be asked; or the base is from a later moment and they had
+   * ended by then. Without these leases, their keys would never be deleted.
+   */
+  #readLeases(): StoredLeases {
+    if (this.#leases !== undefined) return this.#leases;
+    const leases = new Map<bigint, [Uint8Array, Uint8Array]>();
+    const { isBeforeBase, untimed } = this.#changes;
+    const used = isBeforeBase ? this.#usedLeases() : new Set<bigint>();
+    for (const [key, value] of this.#base.walk('lease')) {
+      const { ID, TTL } = Lease.decode(value);
+      // The mark of a backup proves that a store has everything written before it (`containment-proof.ts`).
+      // This is not true for an earlier state, so leave the mark out.
+      if (!isBeforeBase || TTL !== markerLeaseTtlSeconds || used.has(ID)) leases.set(ID, [key, value]);
+    }
+    const guessed = new Set([...untimed, ...used].filter((id) => !leases.has(id)));
+    for (const [id, ttl] of [...[...guessed].map((id) => [id, unknownLeaseTtlSeconds] as const), ...this.#changes.leases])
+      if (ttl === 0) leases.delete(id);
+      else leases.set(id, [leaseKey(id), Lease.encode({ ID: id, TTL: ttl })]);
+    return (this.#leases = { entries: [...leases.values()].sort(([a], [b]) => Buffer.compare(a, b)), guessed });
+  }
+}
+
+interface StoredLeases {
+  readonly entries: readonly [Uint8Array, Uint8Array][];
+  readonly guessed: ReadonlySet<bigint>;
+}
+
+function leaseKey(id: bigint): Buffer {
+  const key = Buffer.alloc(8);
+  key.writeBigInt64BE(id);
+  return key;
+}
+
+function* readChangedRows(changes: BackupChangeLog): Generator<RevisionRow, void> {
+  for (const { main, rows } of changes.records())
+    for (const [sub, { tombstone, value }] of rows.entries()) yield { main, sub, tombstone, value };
+}

@@ -1,0 +1,199 @@
+/**
+ * Decides what to restore. Pure: it sees only the catalog and the names of the files.
+ *
+ * Backups and change segments are immutable, and each covers revisions of one history. A restore is
+ * a path through them: a base, then consecutive segments of its chain. `planRestore` ranks all
+ * paths. The first one is restored, and all advice to the user comes from the others.
+ */
+import { BackupError } from '../backup-error.ts';
+import type { Manifest } from '../catalog.ts';
+import { groupSegmentsByChain } from '../continuous/chain.ts';
+import type { ParsedSegmentName } from '../continuous/segment.ts';
+import { indexOfSegmentAfterTime, backupRevision, segmentsAfter } from './chain-path.ts';
+import { clockSkewWarningMs } from '../take-backup.ts';
+import type { StorageFileInfo } from '../storage/storage.ts';
+import { ContainedBackupSet } from '../lineage/containment-proof.ts';
+import { backupHistoryId, canPositionPrecede } from '../lineage/fingerprint.ts';
+
+export interface RestoreTarget {
+  /** A time or a revision. With neither, the newest state is meant. */
+  readonly atMs?: number | undefined;
+  readonly revision?: number | undefined;
+  /** Required if the location has backups of several clusters; otherwise empty. */
+  readonly clusterId: string;
+}
+
+export interface RestorePlan {
+  readonly base: Manifest;
+  /** The last revision on the path. For a time, that of the segment that contains it. */
+  readonly revision: number;
+  /** The latest plausible time on the path. */
+  readonly timeMs: number;
+}
+
+export interface BackupChain {
+  readonly id: string;
+  /** Both sorted by revision. */
+  readonly bases: readonly Manifest[];
+  readonly segments: readonly ParsedSegmentName[];
+}
+
+export class RestoreGraph {
+  /** Sorted from newest to oldest. */
+  readonly entries: readonly Manifest[];
+  /** Later times come from a wrong clock. */
+  readonly nowMs: number;
+  readonly #segments: ReadonlyMap<string, readonly ParsedSegmentName[]>;
+
+  constructor(entries: readonly Manifest[], files: readonly StorageFileInfo[], nowMs = Infinity) {
+    this.entries = entries;
+    this.nowMs = nowMs;
+    this.#segments = groupSegmentsByChain(files);
+  }
+
+  /** The chains that have a base. */
+  get chains(): BackupChain[] {
+    return [...new Set(this.entries.flatMap((e) => e.line ?? []))].map((id) => ({
+      id,
+      bases: this.entries.filter((e) => e.line === id).sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs),
+      segments: this.#segments.get(id) ?? [],
+    }));
+  }
+
+  /** The path from a base, up to the first segment that ends after the given time. */
+  pathFrom(base: Manifest, atMs = Infinity): RestorePlan {
+    const segments = segmentsAfter(base, this.#segments.get(base.line ?? '') ?? []);
+    const path = segments.slice(0, indexOfSegmentAfterTime(segments, base, atMs) + 1 || undefined);
+    const timeMs = path.reduce((latest, one) => (one.timeMs <= this.nowMs ? Math.max(latest, one.timeMs) : latest), base.timeMs);
+    return { base, revision: path.at(-1)?.to ?? backupRevision(base), timeMs };
+  }
+
+  /** The longest paths of a chain, oldest first. Every moment on them can be restored. */
+  windows({ bases }: BackupChain): RestorePlan[] {
+    const windows: RestorePlan[] = [];
+    for (const base of bases) if (backupRevision(base) > (windows.at(-1)?.revision ?? 0)) windows.push(this.pathFrom(base));
+    return windows;
+  }
+}
+
+/**
+ * @param location  for messages
+ * @returns the plans, best first
+ * @throws BackupError if there is none, or if the target may mean several clusters
+ */
+export function planRestore(graph: RestoreGraph, target: RestoreTarget, location: string): [RestorePlan, ...RestorePlan[]] {
+  const { atMs, revision, clusterId } = target;
+  const entries = graph.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
+  const [best, ...others] = revision === undefined ? rankByTime(graph, entries, atMs) : rankRestorePlansByRevision(graph, entries, revision);
+  if (best === undefined) {
+    if (revision !== undefined)
+      throw new BackupError(`no backup leads to revision ${revision}`, '`backup list` shows which revisions can be restored');
+    const oldest = entries.at(-1);
+    if (oldest !== undefined) throw new BackupError(`no backup in ${location} is as old as that: the oldest is of ${oldest.time}`);
+    throw new BackupError(`no backup${graph.entries.length === 0 ? '' : ` of the cluster ${clusterId}`} in ${location}`);
+  }
+  const bases = [best, ...others].map(({ base }) => base);
+  // The user may also mean a cluster whose backups do not lead to the target.
+  const clusters = new Set(entries.map((e) => e.clusterId)).size;
+  if (clusters > 1) {
+    const firsts = bases.filter((e, i) => bases.findIndex((one) => one.clusterId === e.clusterId) === i);
+    const flags = firsts.map((e) => `--cluster-id=${e.clusterId} (${e.name} by ${e.host})`).join(' or ');
+    const which =
+      revision !== undefined ? ` that leads to revision ${revision}` : atMs !== undefined ? ' that had a backup at that time' : '';
+    throw new BackupError(`${location} has backups of ${clusters} clusters`, `choose one${which}: ${flags}`);
+  }
+  const twin = revision === undefined ? findSameIdClusterBackup(best.base, entries, atMs) : undefined;
+  if (twin !== undefined)
+    throw new BackupError(
+      `${location} has backups of several clusters with the id ${twin.clusterId}`,
+      `give --backup; the newest of two of them: ${best.base.name} by ${best.base.host}, ${twin.name} by ${twin.host}`,
+    );
+  return [best, ...others];
+}
+
+/** Whether a backup still contains the state at an earlier revision. */
+export const backupContainsRevision = (e: Manifest, revision: number): boolean =>
+  e.revision > revision && e.trace !== undefined && e.trace.compacted <= revision;
+
+/**
+ * A restored cluster uses the same revisions again, so the newest history comes first. Within one:
+ * backups of corrupt members last; the nearest base before the revision; then the nearest after it.
+ */
+export function rankRestorePlansByRevision(graph: RestoreGraph, entries: readonly Manifest[], revision: number): RestorePlan[] {
+  const histories = [...new Set(entries.map(backupHistoryId))];
+  const before = entries.filter((e) => backupRevision(e) <= revision && revision <= graph.pathFrom(e).revision);
+  const after = entries.filter((e) => backupRevision(e) > revision && backupContainsRevision(e, revision)).reverse();
+  const rank = (e: Manifest): number => 2 * histories.indexOf(backupHistoryId(e)) + Number(e.corrupt === true);
+  return [...before, ...after].sort((a, b) => rank(a) - rank(b)).map((base) => ({ base, revision, timeMs: base.timeMs }));
+}
+
+/** The newest backup comes first, unless the changes after another base lead further. */
+function rankByTime(graph: RestoreGraph, entries: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
+  const bases = atMs === undefined ? sortMisdatedBackupsLast(entries, graph.nowMs) : entries.filter((e) => e.timeMs <= atMs);
+  const plans = bases.map((base) => graph.pathFrom(base, atMs));
+  const [newest] = plans;
+  if (newest === undefined) return [];
+  const best = plans.reduce((best, plan) => (supersedes(plan, best, newest.base, atMs ?? Infinity, graph.nowMs) ? plan : best));
+  return [best, ...plans.filter((plan) => plan !== best)];
+}
+
+/** Whether a path through a chain is better than the best one so far, which has a newer base. */
+function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs: number, nowMs: number): boolean {
+  const { base } = plan;
+  if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base)) return false;
+  // A backup without proof begins a history of its own, even if a chain records the same cluster.
+  // That chain counts if its changes went on for longer, which those of a lost cluster never do.
+  if (backupHistoryId(base) !== backupHistoryId(newest) && !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs))
+    return false;
+  if (isCorruptVersusSound(best.base, base)) return plan.revision >= best.revision;
+  // After `--force-new-cluster`, the changes of an earlier chain may have higher revisions although they are older.
+  const slackMs = best.base.line === undefined ? clockSkewWarningMs : 0;
+  return best.timeMs <= atMs && plan.revision > best.revision && (plan.timeMs + slackMs > best.timeMs || best.timeMs > nowMs);
+}
+
+/** A corrupt member's backup never replaces a sound one. */
+export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean => one.corrupt === true && than.corrupt !== true;
+
+/**
+ * Moves backups to the end whose time is known to be wrong: an older backup contains them; or they
+ * are dated in the future, and another one of the same history has a higher revision.
+ */
+export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = Infinity): Manifest[] {
+  // Early versions wrote no trace and did not distinguish histories.
+  const past = entries.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
+  const isAhead = (one: Manifest): boolean =>
+    one.timeMs > nowMs && past.some((e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one));
+  const inOlder = new ContainedBackupSet(entries);
+  /** By checksum: backups with identical bytes seem to contain one another, so the oldest decides. */
+  const isContained = new Map<string, boolean>();
+  for (const one of entries.toReversed()) {
+    if (!isContained.has(one.sha256)) isContained.set(one.sha256, inOlder.has(one));
+    inOlder.addContentOf(one);
+  }
+  const isMisdated = (one: Manifest): boolean => isContained.get(one.sha256) === true || isAhead(one);
+  return [...entries.filter((one) => !isMisdated(one)), ...entries.filter(isMisdated)];
+}
+
+/** If two clusters were backed up alternately this often, a wrong clock is not the reason. */
+const alternationsMin = 3;
+
+/**
+ * Returns a backup of another cluster with the same id that is backed up alternately with this one.
+ * Clusters that were created with the same flags have the same id. If one cluster replaced a lost
+ * one, their backups do not alternate.
+ */
+function findSameIdClusterBackup(backup: Manifest, entries: readonly Manifest[], atMs = Infinity): Manifest | undefined {
+  if (backup.corrupt === true) return undefined;
+  const sound = entries.filter((e) => e.corrupt !== true);
+  const turns = new Map<string, Set<number>>();
+  // Two machines that make the first backups at the same moment begin a history each.
+  const contained = new ContainedBackupSet(sound);
+  let own = 0;
+  for (const one of sound) {
+    const id = backupHistoryId(one);
+    if (id !== backupHistoryId(backup)) turns.set(id, (turns.get(id) ?? new Set()).add(own));
+    else if (own++ === 0 || one === backup) contained.addContentOf(one);
+  }
+  const twins = sound.filter((one) => (turns.get(backupHistoryId(one))?.size ?? 0) >= alternationsMin && !contained.has(one));
+  return twins.find((one) => one.timeMs <= atMs) ?? twins[0];
+}

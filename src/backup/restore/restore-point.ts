@@ -1,0 +1,158 @@
+/** Opens what `--at`, `--revision` and `--backup` select: gathers the catalog, asks the planner, and reads the changes. */
+import type { CommandInvocation } from '../../commands/cli/invocation.ts';
+import { badArgsError } from '../../commands/process/exit.ts';
+import { writeStderr } from '../../commands/process/output.ts';
+import { BackupError } from '../backup-error.ts';
+import type { Manifest } from '../catalog.ts';
+import { compactRevisionForRestore } from '../continuous/compactions.ts';
+import { readChainState } from '../continuous/chain.ts';
+import type { BackupChainState } from '../continuous/chain-state.ts';
+import { BrokenChainError, readChangesWithRelisting } from './read-changes.ts';
+import type { BackupChangeLog, ReplayTarget } from './replayed-store.ts';
+import { backupRevision } from './chain-path.ts';
+import { SegmentScratchFile } from './scratch-file.ts';
+import { clockSkewWarnings, warnOfMissingChainEnd, describeRecorderStall } from './restore-warnings.ts';
+import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
+import { parseAtFlagMs, type BackupContext } from '../../commands/backup/open-storage.ts';
+import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
+import { adviseOnRestorePlan, findFallbackBase, warnOfSkippedNewerBackups } from './restore-advice.ts';
+import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
+
+/** A backup, and the changes from it to the selected moment. */
+export interface RestorePoint {
+  readonly entry: Manifest;
+  readonly changes: BackupChangeLog;
+  /** Up to this revision, the cluster was compacted at that moment; 0 if the backup itself tells. */
+  readonly compacted: number;
+  /** The highest revision that the cluster is known to have reached; undefined if it may have gone on unrecorded. */
+  readonly seenRevision: number | undefined;
+  close(): void;
+}
+
+async function parseTarget(inv: CommandInvocation): Promise<RestoreTarget> {
+  const { flags } = inv;
+  for (const other of ['revision', 'backup'])
+    if (flags.given('at') && flags.given(other)) throw badArgsError(`--at and --${other} cannot be given together`);
+  const revision = flags.given('revision') ? flags.int('revision') : undefined;
+  if (revision !== undefined && revision < 1) throw badArgsError('--revision is a number from 1 on');
+  return { revision, atMs: await parseAtFlagMs(inv), clusterId: flags.string('cluster-id') };
+}
+
+/**
+ * Prints which backup it takes, and what else the user should know.
+ * @param prepare  throws if the restore cannot work, before gigabytes are downloaded
+ * @throws BackupError
+ */
+export async function openRestorePoint(
+  inv: CommandInvocation,
+  { backups, place, tool, quiet }: BackupContext,
+  keys: DecryptionKeyRing,
+  prepare?: (longest: RestorePlan) => Promise<void>,
+): Promise<RestorePoint> {
+  const target = await parseTarget(inv);
+  const name = inv.flags.string('backup');
+  const named = name === '' ? undefined : await backups.readManifestByName(place, name);
+  // A backup without a chain needs no other file, however many there are.
+  const files = named !== undefined && named.line === undefined ? [] : await place.list();
+  const catalogue = named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
+  for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
+  if (named === undefined) for (const text of backups.describeOrphanedChains(files, catalogue.entries)) writeStderr(`${text}\n`);
+  const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
+  let [plan, ...others] = named === undefined ? planRestore(graph, target, place.name) : [graph.pathFrom(named)];
+  const moment = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
+  const scratch = new SegmentScratchFile(tool.disk);
+  const read = (): ReturnType<typeof readChangesWithRelisting> => readChangesWithRelisting(plan.base, { place, files, keys, scratch, moment });
+  const announce = (): void => {
+    const { base } = plan;
+    const newer = target.revision === undefined ? warnOfSkippedNewerBackups(catalogue, base, target.atMs) : [];
+    quiet();
+    for (const line of [
+      `taking ${base.name} of ${base.time}, revision ${base.revision}`,
+      ...newer,
+      ...adviseOnRestorePlan(graph, target, base, others),
+    ])
+      writeStderr(`${line}\n`);
+  };
+  try {
+    keys.check(plan.base);
+    await prepare?.(graph.pathFrom(plan.base));
+    let found = await read().catch((error: unknown) => {
+      announce();
+      throw error;
+    });
+    // Changes that were read after an outage have the time of their arrival. A backup that was made
+    // during the outage has them earlier.
+    const [newer] = others;
+    if (target.atMs !== undefined && isLaterState(newer, plan, found.changes)) {
+      // What that chain has beyond this backup was made after the target, so it is no alternative.
+      const { line } = plan.base;
+      [plan, others] = [newer, others.slice(1).filter(({ base }) => base.line !== line)];
+      keys.check(plan.base);
+      found = await read();
+    }
+    announce();
+    const { base: entry } = plan;
+    const { changes } = found;
+    const state = entry.line === undefined ? undefined : await readChainState(place, found.files, entry.line);
+    for (const line of await describeChanges(place, { entry, state, ...found }, moment)) writeStderr(`${line}\n`);
+    if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
+      writeStderr(`the changes behind it go on to revision ${plan.revision}: --revision=${plan.revision} takes them, too\n`);
+    const compacted = changes.revision > entry.revision ? Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision)) : 0;
+    const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
+    const seen = Math.max(state?.revision ?? 0, ...reached);
+    const seenRevision = seen > changes.revision || (state !== undefined && state.fault === undefined) ? seen : undefined;
+    return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
+  } catch (error) {
+    scratch.close();
+    const isBroken = error instanceof BrokenChainError;
+    if (!(error instanceof BackupError) || !(isBroken || !keys.fits(plan.base))) throw error;
+    // For a time, the newest backup is the best that needs none of these changes.
+    const revision = target.revision ?? backupRevision(others[0]?.base ?? plan.base);
+    const isUsable = (e: Manifest): boolean =>
+      e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
+    const detour = findFallbackBase(graph, plan.base, revision, isUsable);
+    if (detour === undefined) throw error;
+    throw new BackupError(error.message, `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`, {
+      cause: error,
+    });
+  }
+}
+
+const isLaterState = (newer: RestorePlan | undefined, plan: RestorePlan, changes: BackupChangeLog): newer is RestorePlan =>
+  newer !== undefined && newer.base.corrupt !== true && newer.base.timeMs > plan.base.timeMs && newer.revision > changes.revision;
+
+/** Says which changes are applied, and why they may not be exactly those that the user wants. */
+async function describeChanges(
+  place: BackupStorage,
+  {
+    entry,
+    changes,
+    state,
+    files,
+  }: Pick<RestorePoint, 'entry' | 'changes'> & { readonly state: BackupChainState | undefined; readonly files: readonly StorageFileInfo[] },
+  { atMs, revision }: ReplayTarget,
+): Promise<string[]> {
+  const { timeMs, next } = changes;
+  const time = (ms: number): string => new Date(ms).toISOString();
+  const lines = timeMs === undefined ? [] : [`and the changes up to revision ${changes.revision} of ${time(timeMs)}`];
+  if (next !== undefined && atMs !== undefined) {
+    const isUnclear = next.sinceMs !== undefined && next.sinceMs < atMs;
+    const when = isUnclear ? `between ${time(next.sinceMs ?? 0)} and ${time(next.timeMs)}` : `at ${time(next.timeMs)}`;
+    lines.push(
+      next.isSealed === true
+        ? `changes from revision ${next.revision} on are left out, since they need another key: they were made ${when}`
+        : `the next change, revision ${next.revision}, was made ${when}${isUnclear ? ', while no changes reached the backup' : ''}`,
+    );
+  }
+  if (atMs !== undefined) lines.push(...clockSkewWarnings(entry, files, changes, atMs));
+  const stall = state !== undefined && changes.revision >= state.revision ? describeRecorderStall(state) : undefined;
+  if (stall !== undefined) lines.push(`warning: ${stall}`);
+  if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
+  const missing = await warnOfMissingChainEnd(place, files, entry.line, state);
+  if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
+  // The state tells nothing about changes that end earlier, as after `--keep`. And a run that was
+  // killed may have noted its state before it made the backup.
+  const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
+  if (atMs !== undefined && atMs > untilMs) lines.push(`the backup reaches up to ${time(untilMs)}: later changes are not in it`);
+  return lines;
+}

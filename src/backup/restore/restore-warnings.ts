@@ -1,0 +1,61 @@
+/** Finds reasons why the restored state may not be exactly the one that the user wants. */
+import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
+import { lastChangeSegment, groupSegmentsByChain } from '../continuous/chain.ts';
+import { chainStateFileName, type BackupChainState } from '../continuous/chain-state.ts';
+import type { BackupChangeLog } from './replayed-store.ts';
+import type { ParsedSegmentName } from '../continuous/segment.ts';
+import { segmentNameResolutionMs, backupRevision, segmentsAfter } from './chain-path.ts';
+
+/**
+ * Compares the clocks of all machines that recorded the changes. Returns messages if they disagree
+ * about what had been changed by the chosen time.
+ */
+export function clockSkewWarnings(entry: Manifest, files: readonly StorageFileInfo[], changes: BackupChangeLog, atMs: number): string[] {
+  const { revision, doubtfulFrom = Infinity } = changes;
+  const base = backupRevision(entry);
+  const pieces = groupSegmentsByChain(files).get(entry.line ?? '') ?? [];
+  const way = new Set(segmentsAfter(entry, pieces, changes.inexact));
+  const nowMs = Date.now();
+  const others = pieces.filter((piece) => !way.has(piece) && !changes.inexact.has(piece.name) && piece.timeMs <= nowMs);
+  const from = Math.min(doubtfulFrom, others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from ?? Infinity);
+  const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean => to > revision && timeMs > entry.timeMs && timeMs + segmentNameResolutionMs <= atMs;
+  const to = others.findLast(isLeftOut)?.to;
+  // Another backup may lead to a revision before this one.
+  const flags = (last: number): string => `${last < base ? '' : `--backup=${entry.name} `}--revision=${last}`;
+  return [
+    ...(from === Infinity
+      ? []
+      : [`a clock was wrong: changes from revision ${from} on may be later than --at; ${flags(from - 1)} leaves them out`]),
+    ...(to === undefined ? [] : [`by the clock of another machine, revision ${to} had been made by then, too; ${flags(to)} takes it`]),
+  ];
+}
+
+/**
+ * Returns a message if a run had written further changes that are not in the place, which happens
+ * when somebody copies a place while a run writes to it, or copies only the backups.
+ * @param state  undefined if the place has neither the file of the line nor any piece
+ */
+export async function warnOfMissingChainEnd(
+  place: BackupStorage,
+  listed: readonly StorageFileInfo[],
+  line: string,
+  state: BackupChainState | undefined,
+): Promise<string | undefined> {
+  if (state === undefined)
+    return `the changes of a continuous backup (${chainStateFileName(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
+  const { revision } = state;
+  const lastIn = (files: readonly StorageFileInfo[]): number => lastChangeSegment(groupSegmentsByChain(files).get(line) ?? [])?.to ?? 0;
+  if (lastIn(listed) >= revision) return undefined;
+  // List the files again, since a run may have written more before it updated the state.
+  const files = await place.list();
+  const bases = (await readBackupCatalog(place, files)).entries.filter((e) => e.line === line).map(backupRevision);
+  const last = Math.max(lastIn(files), ...bases);
+  if (last >= revision) return undefined;
+  return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${place.name}: it was not copied completely, or somebody removed them`;
+}
+
+/** Says since when and why a continuous backup gets no changes. Undefined if it does. */
+export function describeRecorderStall({ fault, timeMs, revision }: BackupChainState): string | undefined {
+  return fault && `the continuous backup has had no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`;
+}

@@ -1,0 +1,53 @@
+/**
+ * Stores the records of pieces, compressed and mostly encrypted, in one temporary file that
+ * disappears when the process ends.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Disk, DiskFile } from '../../base/disk.ts';
+
+export class SegmentScratchFile {
+  readonly #file: DiskFile;
+  #used = 0;
+
+  constructor(disk: Disk) {
+    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-backup-'));
+    try {
+      this.#file = disk.open(join(dir, 'pieces'), { write: true, create: true, exclusive: true });
+    } finally {
+      rmSync(dir, { recursive: true, force: true });
+    }
+  }
+
+  /** Appends bytes. @returns them as a readable file; closing it does nothing */
+  add(bytes: Uint8Array, path: string): DiskFile {
+    const from = this.#used;
+    this.#file.write(bytes, from);
+    this.#used += bytes.length;
+    const size = bytes.length;
+    const read = (into: Uint8Array, at: number): number => {
+      const part = into.subarray(0, Math.max(0, size - at));
+      return part.length === 0 ? 0 : this.#file.read(part, from + at);
+    };
+    return { path, size: () => size, read, write: throwUnsupported, truncate: throwUnsupported, allocate: throwUnsupported, sync: throwUnsupported, lock: throwUnsupported, close: () => undefined };
+  }
+
+  close(): void {
+    this.#file.close();
+  }
+}
+
+function throwUnsupported(): never {
+  throw new TypeError('a stored piece is only read');
+}
+
+export function readWholeDiskFile(file: DiskFile): Buffer {
+  const bytes = Buffer.allocUnsafe(file.size());
+  for (let at = 0; at < bytes.length;) {
+    const n = file.read(bytes.subarray(at), at);
+    if (n === 0) throw new RangeError(`${file.path} is shorter than it was`);
+    at += n;
+  }
+  return bytes;
+}

@@ -1,0 +1,118 @@
+/** `backup verify --restore`: restores to a temporary directory, starts a member without ports, and writes to it. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Maintenance } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { utf8Text } from '../../base/bytes.ts';
+import { startMember } from '../../server/embed.ts';
+import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
+import type { CommandInvocation } from '../../commands/cli/invocation.ts';
+import { CommandError, ExitCode } from '../../commands/process/exit.ts';
+import { createStopSignal } from '../../commands/process/signals.ts';
+import { BackupError } from '../backup-error.ts';
+import { compactStoreContent } from './compacted-store.ts';
+import type { BackupContext } from '../../commands/backup/open-storage.ts';
+import { withVerifiedRestorePoint } from '../../commands/backup/restore.ts';
+
+export interface TestRestoreResult {
+  readonly backup: string;
+  readonly revision: number;
+  /** Size of the restored store. */
+  readonly bytes: number;
+  readonly durationMs: number;
+}
+
+const name = 'rehearsal';
+/** A member alone never connects to its own peer URL. */
+const peerUrl = 'http://127.0.0.1:2380';
+/** A large store may still be busy after its start, ms. */
+const callMs = 60_000;
+
+/** @throws BackupError if the restored member would not work */
+export async function runTestRestore(inv: CommandInvocation, all: BackupContext): Promise<TestRestoreResult> {
+  const { backups, offline, tool } = all;
+  const beganMs = performance.now();
+  let dir: string | undefined;
+  let restored = { backup: '', revision: 0, dataDir: '', quotaBytes: 0 };
+  let stop: AbortSignal | undefined;
+  const throwIfStopped = (): void => {
+    if (stop?.aborted === true) throw new CommandError(ExitCode.Interrupted, 'interrupted: the rehearsal was not finished');
+  };
+  try {
+    await withVerifiedRestorePoint(inv, all, async ({ entry, file, content, compacted }) => {
+      // From here on there is decrypted data to remove.
+      stop = createStopSignal();
+      dir = mkdtempSync(join(tmpdir(), 'tsetcd-rehearsal-'));
+      const progress: typeof tool.progress = (p) => {
+        throwIfStopped();
+        tool.progress?.(p);
+      };
+      const { dataDir, revision } = await offline.restoreSnapshot(
+        { ...tool, progress, disk: backups.overlayFileOnDisk(tool.disk, file) },
+        {
+          path: file.path,
+          skipHashCheck: true,
+          content: () => withAuthDisabled(compactStoreContent(content, compacted)),
+          name,
+          dataDir: join(dir, 'data'),
+          walDir: '',
+          initialCluster: `${name}=${peerUrl}`,
+          initialClusterToken: name,
+          initialAdvertisePeerUrls: peerUrl,
+          bumpRevision: 0,
+          markCompacted: false,
+        },
+      );
+      restored = { backup: entry.name, revision, dataDir, quotaBytes: inv.flags.int('quota-backend-bytes') || (entry.quotaBytes ?? 0) };
+    });
+    throwIfStopped();
+    const bytes = await startAndWrite(restored);
+    return { backup: restored.backup, revision: restored.revision, bytes, durationMs: Math.round(performance.now() - beganMs) };
+  } finally {
+    all.quiet();
+    if (dir !== undefined) rmSync(dir, { recursive: true, force: true });
+  }
+}
+
+/** The rehearsal knows no password. Its copy keeps users and roles, but does not require a login. */
+function withAuthDisabled(content: StoreContent): StoreContent {
+  const isKept = ([key]: [Uint8Array, Uint8Array]): boolean => utf8Text(key) !== 'authEnabled';
+  return {
+    path: content.path,
+    rows: (options) => content.rows(options),
+    entries: (bucket) => (bucket === 'auth' ? content.entries(bucket).filter(isKept) : content.entries(bucket)),
+    walk: (bucket) => (bucket === 'auth' ? [...content.walk(bucket)].filter(isKept) : content.walk(bucket)),
+  };
+}
+
+/** @returns the size of the store */
+async function startAndWrite(restored: {
+  readonly backup: string;
+  readonly dataDir: string;
+  readonly quotaBytes: number;
+}): Promise<number> {
+  const { backup, dataDir, quotaBytes } = restored;
+  const flags = { 'quota-backend-bytes': quotaBytes, 'initial-advertise-peer-urls': peerUrl };
+  // A failing disk also fails the write below.
+  const member = await startMember({ name, dataDir, flags, onFatal: () => undefined }).catch((error: Error) => {
+    throw new BackupError(`a member restored from ${backup} does not start: ${error.message}`, undefined, { cause: error });
+  });
+  const keepAlive = setInterval(() => undefined, callMs);
+  let bytes = 0;
+  try {
+    bytes = Number((await member.client.call(Maintenance.status, {}, { timeoutMs: callMs })).dbSize);
+    await member.client.put('tsetcd-rehearsal', '', { timeoutMs: callMs });
+    return bytes;
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    throw new BackupError(
+      `a member restored from ${backup}, with a store of ${bytes} bytes, accepts no writes: ${error.message}`,
+      'if your members have a larger quota, pass it as --quota-backend-bytes; an alarm in the backup needs `alarm disarm` after a restore',
+      { cause: error },
+    );
+  } finally {
+    await member.close();
+    clearInterval(keepAlive);
+  }
+}

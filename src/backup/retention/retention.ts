@@ -1,0 +1,169 @@
+/**
+ * Decides which backups to keep, for `--keep 24h,7d,4w`. `24h` keeps the newest backup of each of
+ * the last 24 hours that have one, `7d` that of each of the last seven days, and `4w` that of each
+ * of the last four weeks. A backup stays if any rule keeps it.
+ *
+ * "Newest" means the backup with most of the store's history, not the one with the latest time, so
+ * a wrong clock never removes a backup. Periods without a backup are not counted, so a long outage
+ * removes nothing either. Periods are in UTC, and weeks begin on Monday.
+ */
+import { BackupError } from '../backup-error.ts';
+import { ContainedBackupSet, type ContainmentProofFields } from '../lineage/containment-proof.ts';
+import { backupHistoryId, canPositionPrecede, type StorePosition, type Fingerprint } from '../lineage/fingerprint.ts';
+
+export interface RetentionRule {
+  readonly unit: keyof typeof periods;
+  readonly count: number;
+}
+
+export interface DatedBackup {
+  readonly name: string;
+  readonly timeMs: number;
+}
+
+/**
+ * A backup with its position in a history. Within a history, revision and raft index only increase.
+ */
+export interface PositionedBackup extends DatedBackup {
+  readonly revision?: number;
+  readonly trace?: Fingerprint;
+}
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+/** Days from the Monday before 1970 to the first day of 1970. */
+const daysBefore1970 = 3;
+
+/** The number of the hour, day, week or year that contains a time. */
+const periods = {
+  h: (ms: number) => Math.floor(ms / hourMs),
+  d: (ms: number) => Math.floor(ms / dayMs),
+  w: (ms: number) => Math.floor((ms / dayMs + daysBefore1970) / 7),
+  y: (ms: number) => new Date(ms).getUTCFullYear(),
+} as const;
+
+/** @throws BackupError */
+export function parseRetentionRules(parts: readonly string[]): RetentionRule[] {
+  return parts.map((part) => {
+    const m = /^([1-9]\d{0,5})([hdwy])$/.exec(part.trim());
+    if (m === null)
+      throw new BackupError(`--keep does not know "${part}"`, 'it takes a list such as 24h,7d,4w, of hours, days, weeks and years (y)');
+    return { count: Number(m[1]), unit: m[2] as RetentionRule['unit'] };
+  });
+}
+
+/** Sorts by time, newest first; if times are equal, by name in descending order. */
+export function sortNewestFirst<T extends DatedBackup>(backups: readonly T[]): T[] {
+  return [...backups].sort((a, b) => b.timeMs - a.timeMs || (a.name < b.name ? 1 : -1));
+}
+
+/** Sorts by content: the backup with most of the history comes first. */
+export function sortMostAdvancedFirst<T extends PositionedBackup>(backups: readonly T[]): T[] {
+  return sortNewestFirst(backups).sort((a, b) => (b.revision ?? 0) - (a.revision ?? 0) || (b.trace?.index ?? 0) - (a.trace?.index ?? 0));
+}
+
+/**
+ * Returns the names of the backups to keep, given those of one history. Always keeps the one with
+ * most of the history, and the one with the latest time.
+ */
+export function retainedBackupNames(backups: readonly PositionedBackup[], rules: readonly RetentionRule[]): Set<string> {
+  const sorted = sortMostAdvancedFirst(backups);
+  const names = new Set([...sorted.slice(0, 1), ...sortNewestFirst(backups).slice(0, 1)].map((b) => b.name));
+  for (const { unit, count } of rules) {
+    const seen = new Set<number>();
+    for (const { name, timeMs } of sorted) {
+      const period = periods[unit](timeMs);
+      if (seen.has(period)) continue;
+      if (seen.size === count) break;
+      seen.add(period);
+      names.add(name);
+    }
+  }
+  return names;
+}
+
+type BackupWithHistory = PositionedBackup & ContainmentProofFields & Parameters<typeof backupHistoryId>[0] & { readonly corrupt?: boolean };
+
+interface RetentionDecision<T> {
+  /**
+   * Backups to remove, those with the least content first. So whenever one is removed, the backup
+   * that contains its data still exists.
+   */
+  readonly gone: readonly T[];
+  /**
+   * No rule keeps these backups, but nothing proves that a remaining backup contains all their
+   * data. So they stay.
+   */
+  readonly unproven: readonly T[];
+}
+
+/**
+ * A corrupt member may have a higher revision than the others. Its backup must not replace a sound
+ * one of the same hour or day.
+ */
+const groupOf = (one: BackupWithHistory): string => `${backupHistoryId(one)} ${one.corrupt === true}`;
+
+/**
+ * Applies the rules to each history separately. A cluster that was restored or created again has a
+ * new history.
+ */
+function applyRetention<T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): RetentionDecision<T> {
+  const histories = new Map<string, T[]>();
+  for (const one of sortNewestFirst(backups)) {
+    const id = groupOf(one);
+    histories.set(id, [...(histories.get(id) ?? []), one]);
+  }
+  const names = new Set([...histories.values()].flatMap((of) => [...retainedBackupNames(of, rules)]));
+  const staying = backups.filter((one) => names.has(one.name));
+  const contained = new ContainedBackupSet(backups);
+  for (const one of staying) contained.addContentOf(one);
+  const gone: T[] = [];
+  const unproven: T[] = [];
+  for (const one of sortMostAdvancedFirst(backups)) {
+    if (names.has(one.name)) continue;
+    if (contained.has(one) || isSupersededLegacyBackup(one, histories.get(groupOf(one)) ?? [], staying)) gone.unshift(one);
+    else {
+      contained.addContentOf(one);
+      staying.push(one);
+      unproven.push(one);
+    }
+  }
+  return { gone, unproven };
+}
+
+/** Backups that can be removed. */
+export const expiredBackups = <T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): readonly T[] => applyRetention(backups, rules).gone;
+
+/**
+ * Backups that no rule keeps, but that stay because nothing proves that a later one contains all
+ * their data.
+ */
+export const expiredButUncoveredBackups = <T extends BackupWithHistory>(backups: readonly T[], rules: readonly RetentionRule[]): readonly T[] =>
+  applyRetention(backups, rules).unproven;
+
+/**
+ * Backups of early versions have no mark that a later snapshot could contain. So compare their
+ * order, as far as it is clear. The last of them stays unless a later backup provably contains it.
+ * @param history  sorted from newest to oldest
+ */
+function isSupersededLegacyBackup<T extends BackupWithHistory>(one: T, history: readonly T[], staying: readonly T[]): boolean {
+  if (one.mark !== undefined) return false;
+  const later = staying.filter((s) => s.mark === undefined && backupHistoryId(s) === backupHistoryId(one));
+  if (hasStorePosition(one)) return later.some((s) => hasStorePosition(s) && canPositionPrecede(one, s));
+  const at = history.indexOf(one);
+  return (
+    later.some((s) => (s.revision ?? 0) >= (one.revision ?? 0)) && !divergesFrom(one, history[at - 1]) && !divergesFrom(history[at + 1], one)
+  );
+}
+
+const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & StorePosition => one.trace !== undefined && one.revision !== undefined;
+
+/**
+ * Early versions wrote no trace and did not distinguish histories. If the next backup has a lower
+ * revision, either a clock was wrong, or the cluster was created again and the earlier backup may
+ * be the last one of the lost cluster. Then keep both, since without the later one nobody could
+ * detect this.
+ */
+function divergesFrom(earlier: PositionedBackup | undefined, next: PositionedBackup | undefined): boolean {
+  return earlier !== undefined && earlier.trace === undefined && next !== undefined && (next.revision ?? 0) < (earlier.revision ?? 0);
+}

@@ -1,0 +1,158 @@
+/**
+ * A file beside each backup that is being made (its sign of life), which the run updates all the
+ * time. With it, runs on all machines can distinguish the remains of a killed run from a backup in
+ * progress. Only the clock of the place is used, since it is the same for all machines.
+ */
+import { pluralizeCount } from '../base/text/plural.ts';
+import { backupDataFileName, manifestFileName, isPartialChainFile, parseBackupFileName, heartbeatFileName } from './catalog.ts';
+import { BackupError, describeStorageError } from './backup-error.ts';
+import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from './storage/storage.ts';
+import { finishRunFile, isBackupRunComplete } from './run-file.ts';
+
+/** After this many consecutive failures, assume that the place does not allow removing files. */
+const removalFailuresMax = 3;
+/** How many updates a run makes in the time after which it is considered dead. */
+const heartbeatsPerTimeout = 10;
+
+export class BackupRunHeartbeat {
+  readonly #place: BackupStorage;
+  readonly #name: string;
+  readonly #silenceMs: number;
+  #text = Buffer.from(`${process.pid}\n`, 'latin1');
+  #timer: NodeJS.Timeout | undefined;
+  #writing: Promise<void> | undefined;
+  /**
+   * Measured with both clocks, since the monotonic one may stop while the machine sleeps, and the
+   * other one can be changed.
+   */
+  #last = { mono: performance.now(), wall: Date.now() };
+  /** The longest time without a successful update, ms. */
+  #quiet = 0;
+
+  /**
+   * @param silenceMs  after this time without an update, a run is considered dead. Must be the same
+   * for all runs that write to the place
+   */
+  constructor(place: BackupStorage, stem: string, silenceMs: number) {
+    this.#place = place;
+    this.#name = heartbeatFileName(stem);
+    this.#silenceMs = silenceMs;
+  }
+
+  /** Creates the file. Resolves with the current time of the place. */
+  async begin(): Promise<number> {
+    await this.#writeRunFile();
+    const now = (await this.#place.stat(this.#name))?.changedMs;
+    if (now === undefined) throw new BackupError(`${this.#place.name} does not show a file that was just written`);
+    this.#timer = setInterval(() => {
+      // Errors are ignored here, since the next update follows soon. `check` throws if updates
+      // failed for too long.
+      this.#writing ??= this.#writeRunFile()
+        .catch(() => undefined)
+        .finally(() => (this.#writing = undefined));
+    }, this.#silenceMs / heartbeatsPerTimeout);
+    return now;
+  }
+
+  /** Names a backup that this one needs, so that no other run removes it. */
+  async need(name: string): Promise<void> {
+    this.#text = Buffer.from(`${process.pid}\n${name}\n`, 'latin1');
+    await this.#writing;
+    await this.#writeRunFile();
+  }
+
+  async #writeRunFile(): Promise<void> {
+    const began = { mono: performance.now(), wall: Date.now() };
+    await this.#place.write(this.#name, this.#text);
+    this.#trackHeartbeatGap();
+    this.#last = began;
+  }
+
+  #trackHeartbeatGap(): void {
+    this.#quiet = Math.max(this.#quiet, performance.now() - this.#last.mono, Date.now() - this.#last.wall);
+  }
+
+  /**
+   * Throws if other runs may have considered this one dead, and may be removing its files. They do
+   * so only after twice this time without an update. @throws BackupError
+   */
+  check(): void {
+    this.#trackHeartbeatGap();
+    if (this.#quiet > this.#silenceMs / 2)
+      throw new BackupError(
+        `${this.#place.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and others may have cleared parts of the backup`,
+      );
+  }
+
+  /**
+   * @param left  parts of the backup could not be removed. Then the file stays, so that a later run
+   * recognizes and removes them.
+   */
+  async end(left = false): Promise<void> {
+    clearInterval(this.#timer);
+    await this.#writing;
+    if (!left) await finishRunFile(this.#place, this.#name);
+  }
+}
+
+/**
+ * Removes the remains of killed runs. A run creates its sign of life first and removes it last. So
+ * a backup without an entry is incomplete only if a sign lies beside it. Without a sign, somebody
+ * copied the backup there, and it stays.
+ *
+ * @param tell  called if an incomplete backup could not be removed. Permission to write does not
+ * always include permission to remove. Signs without a backup are harmless and not reported
+ * @returns names of the incomplete backups that were removed
+ */
+export async function cleanUpKilledBackupRuns(
+  place: BackupStorage,
+  files: readonly StorageFileInfo[],
+  nowMs: number,
+  silenceMs: number,
+  tell: (problem: string) => void = () => undefined,
+): Promise<readonly string[]> {
+  const byStem = new Map<string, StorageFileInfo[]>();
+  for (const file of files) {
+    const stem = parseBackupFileName(file.name)?.stem;
+    if (stem !== undefined) byStem.set(stem, [...(byStem.get(stem) ?? []), file]);
+  }
+  const remains: { readonly data: string; readonly names: readonly string[]; readonly isBackup: boolean }[] = files
+    .filter(({ name, changedMs }) => isPartialChainFile(name) && nowMs - changedMs > silenceMs)
+    .map(({ name }) => ({ data: name, names: [name], isBackup: false }));
+  for (const [stem, parts] of byStem) {
+    if (parts.some((f) => nowMs - f.changedMs <= silenceMs)) continue;
+    const has = (name: string): boolean => parts.some((f) => f.name === name);
+    const [data, entry, sign] = [backupDataFileName(stem), manifestFileName(stem), heartbeatFileName(stem)];
+    // A file that was written long after the last sign of life is not from that run: somebody
+    // copied the sign, and later the backup.
+    const diedMs = (parts.find((f) => f.name === sign)?.changedMs ?? -Infinity) + silenceMs;
+    const isLeft = (name: string): boolean => parts.some((f) => f.name === name && f.changedMs <= diedMs);
+    const whole = has(entry) || (has(data) && has(sign) && (await isBackupRunComplete(place, sign)));
+    const stays = (name: string): boolean =>
+      name === entry || (name === data && (whole || !isLeft(name))) || (name === data + partialFileSuffix && !isLeft(name));
+    const left = parts.map((f) => f.name).filter((name) => !stays(name));
+    // Remove the sign last. As long as it exists, a later run can recognize the other files.
+    left.sort((a, b) => Number(a === sign) - Number(b === sign));
+    const isBackup = !whole && left.some((name) => name === data || name === data + partialFileSuffix);
+    if (left.length > 0) remains.push({ data, names: left, isBackup });
+  }
+  // Remove large files first, in case later removals fail.
+  remains.sort((a, b) => Number(b.isBackup) - Number(a.isBackup));
+  const unfinished = remains.filter((one) => one.isBackup).length;
+  const cleared: string[] = [];
+  let why = '';
+  for (let i = 0, refusals = 0; i < remains.length && refusals < removalFailuresMax; i++) {
+    const { data, names, isBackup } = remains[i] as (typeof remains)[number];
+    try {
+      for (const name of names) await place.remove(name);
+      refusals = 0;
+      if (isBackup) cleared.push(data);
+    } catch (error) {
+      why = describeStorageError(error);
+      refusals++;
+    }
+  }
+  if (cleared.length < unfinished)
+    tell(`what ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} had left could not be removed: ${why}`);
+  return cleared;
+}

@@ -1,0 +1,190 @@
+/** Gets a snapshot from the most suitable member. */
+import { KV, Maintenance } from '../api/gen/methods.ts';
+import type { StatusResponse } from '../api/gen/etcdserverpb.ts';
+import { Code, RpcError } from '../api/status.ts';
+import { utf8Bytes } from '../base/bytes.ts';
+import type { Client } from '../client/client.ts';
+import { etcdErrorName } from '../client/errors.ts';
+import type { CommandInvocation } from '../commands/cli/invocation.ts';
+import { rpcErrorToCommandError, formatRpcError } from '../commands/cli/rpc-failure.ts';
+import { createEndpointClient, resolveTargetEndpoints } from '../commands/cluster/each-endpoint.ts';
+import { downloadVerifiedSnapshot } from '../ops/snapshot-stream.ts';
+import { CommandError, ExitCode } from '../commands/process/exit.ts';
+import { writeStderr } from '../commands/process/output.ts';
+import type { Manifest } from './catalog.ts';
+import type { SnapshotInfo } from './take-backup.ts';
+import { hasQuotaForMarkerLease, grantMarker } from './lineage/marker-leases.ts';
+
+interface Member {
+  readonly endpoint: string;
+  readonly client: Client;
+  readonly status: StatusResponse;
+  /** The CORRUPT alarm names this member: its data differs from that of other members. */
+  readonly isCorrupt: boolean;
+}
+
+/**
+ * An alarm in a member's status. If it names no member, no majority of the members had the same
+ * data.
+ */
+const corruptAlarm = /^\s*(?:memberID:\s*(\d+)\s+)?alarm:\s*CORRUPT/;
+
+/**
+ * The id of the member that an alarm text reports as corrupt; 0 = all members. Empty for other
+ * texts.
+ */
+function corruptMember(text: string): bigint[] {
+  const m = corruptAlarm.exec(text);
+  return m === null ? [] : [BigInt(m[1] ?? 0)];
+}
+
+/** A member that is further behind than this is asked last. */
+const revisionsBehindMax = 1000;
+
+/**
+ * Returns the members that answer, the best first: up to date, and not the leader, which has the
+ * most work. A member without a leader comes late, since it may lack recent writes. A corrupt one
+ * comes last.
+ */
+async function rankSnapshotSources(inv: CommandInvocation, open: Client[]): Promise<Member[]> {
+  let failed: unknown;
+  const asked = (await resolveTargetEndpoints(inv)).map(async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
+    const client = await createEndpointClient(inv, endpoint);
+    open.push(client);
+    try {
+      return { endpoint, client, status: await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs }) };
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      failed ??= error;
+      return undefined;
+    }
+  });
+  const answered = (await Promise.all(asked)).filter((m) => m !== undefined);
+  if (answered.length === 0) throw rpcErrorToCommandError(failed);
+  // Each member reports the alarms of all members.
+  const corrupt = new Set(answered.flatMap(({ status }) => status.errors.flatMap(corruptMember)));
+  const members = answered.map((m) => ({ ...m, isCorrupt: corrupt.has(0n) || corrupt.has(m.status.header?.memberId ?? 0n) }));
+  if (new Set(members.map((m) => m.status.header?.clusterId)).size > 1)
+    throw new CommandError(ExitCode.Error, 'the endpoints belong to several clusters: back up one at a time');
+  const revision = (m: Member): number => m.status.header?.revision ?? 0;
+  const newest = Math.max(...members.map(revision));
+  const cost = (m: Member): number => {
+    const { leader, header, isLearner } = m.status;
+    const isBehind = newest - revision(m) > revisionsBehindMax;
+    return Number(m.isCorrupt) * 8 + Number(leader === 0n) * 4 + Number(isBehind || isLearner) * 2 + Number(leader === header?.memberId);
+  };
+  return members
+    .map((m) => ({ m, cost: cost(m) }))
+    .sort((a, b) => a.cost - b.cost || revision(b.m) - revision(a.m))
+    .map(({ m }) => m);
+}
+
+/**
+ * These codes mean that the member got no answer from its leader. Other errors, such as missing
+ * permissions, show that it did. An etcd whose own timeout expires first resets the stream, which
+ * is `Canceled`.
+ */
+const leaderUnreachableCodes: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.Canceled, Code.Unknown]);
+
+/**
+ * Whether the member has applied all writes acknowledged so far. Checked with a linearizable read,
+ * for which the member asks the leader. Its status would not prove this, since a member that has
+ * just been partitioned still reports its leader.
+ */
+async function isUpToDate({ client, status }: Member, timeoutMs: number): Promise<boolean> {
+  if (status.leader === 0n) return false;
+  try {
+    await client.call(KV.range, { key: utf8Bytes('health'), countOnly: true }, { timeoutMs });
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    return !leaderUnreachableCodes.has(error.code) && etcdErrorName(error.status) !== 'notSupportedForLearner';
+  }
+  return true;
+}
+
+/** Returns the members in order. Those that cannot be shown to be up to date come last. */
+async function* upToDateFirst(members: readonly Member[], timeoutMs: number): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
+  const doubtful: Member[] = [];
+  for (const m of members)
+    if (!m.isCorrupt && (await isUpToDate(m, timeoutMs))) yield { ...m, isSure: true };
+    else doubtful.push(m);
+  for (const m of doubtful) {
+    writeStderr(`${m.endpoint}: ${describeSourceProblem(m)}\n`);
+    yield { ...m, isSure: false };
+  }
+}
+
+function describeSourceProblem({ isCorrupt, status }: Member): string {
+  if (isCorrupt) return 'its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one';
+  const why = status.leader === 0n ? 'it knows no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
+  return `${why}, so that the newest writes may be missing from its snapshot`;
+}
+
+async function tryDifferentialBackup(
+  since: Manifest,
+  inv: CommandInvocation,
+  client: Client,
+  write: (bytes: Uint8Array) => void,
+  stop: AbortSignal,
+): Promise<boolean> {
+  const { takeDifferentialBackup } = await import('./differential/take-differential.ts');
+  return takeDifferentialBackup(inv, client, { since, write, stop });
+}
+
+const idText = (id: bigint | undefined): string => (id ?? 0n).toString(16);
+
+/** The cluster id in the format that entries use. */
+export async function fetchClusterIdHex(inv: CommandInvocation): Promise<string> {
+  const open: Client[] = [];
+  try {
+    return idText((await rankSnapshotSources(inv, open))[0]?.status.header?.clusterId);
+  } finally {
+    for (const client of open) client.close();
+  }
+}
+
+/**
+ * Gets a snapshot, or what is new since a whole backup. @param wholeOf  see `MakeBackupOptions.take`
+ */
+export async function fetchSnapshotFromBestMember(
+  inv: CommandInvocation,
+  write: (bytes: Uint8Array) => void,
+  restart: () => void,
+  stop: AbortSignal,
+  mark: bigint,
+  wholeOf = async (_clusterId: string): Promise<Manifest | undefined> => undefined,
+): Promise<SnapshotInfo> {
+  const open: Client[] = [];
+  try {
+    const members = await rankSnapshotSources(inv, open);
+    let left = members.length;
+    for await (const { endpoint, client, status, isSure, isCorrupt } of upToDateFirst(members, inv.commandTimeoutMs))
+      try {
+        left--;
+        const clusterId = idText(status.header?.clusterId);
+        const whole = isSure ? await wholeOf(clusterId) : undefined;
+        const isContinued = whole !== undefined && (await tryDifferentialBackup(whole, inv, client, write, stop));
+        if (!isContinued) await downloadVerifiedSnapshot(inv, client, write, stop);
+        // A member without a connection to the leader could not grant the lease, and would only
+        // wait.
+        const marked = isSure && hasQuotaForMarkerLease(status) && (await grantMarker(client, mark, status.raftTerm, inv.commandTimeoutMs));
+        return {
+          clusterId,
+          memberId: idText(status.header?.memberId),
+          version: status.version,
+          ...(status.dbSizeQuota > 0 ? { quotaBytes: status.dbSizeQuota } : {}),
+          ...(marked ? {} : { unmarked: true }),
+          ...(isCorrupt ? { corrupt: true } : {}),
+          ...(isContinued ? { since: whole } : {}),
+        };
+      } catch (error) {
+        const another = error instanceof RpcError || error instanceof CommandError;
+        if (!another || left === 0) throw error;
+        writeStderr(`${endpoint}: ${formatRpcError(error)}; asking another member\n`);
+        restart();
+      }
+    throw new TypeError('no member');
+  } finally {
+    for (const client of open) client.close();
+  }
+}

@@ -1,0 +1,165 @@
+/** Backups in a folder, local or mounted from another machine. */
+import { randomBytes } from 'node:crypto';
+import {
+  closeSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  rmSync,
+  type Stats,
+  statSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { open } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Disk, DiskFile } from '../../base/disk.ts';
+import { BackupError, describeStorageError } from '../backup-error.ts';
+import { backupFilePrefix } from '../catalog.ts';
+import { partialFileSuffix, smallFileBytesMax, type BackupStorage, type StagedFile, type StorageFileInfo } from './storage.ts';
+
+/**
+ * Some programs accept `s3:BUCKET`. Do not create a local folder with such a name: the user would
+ * believe that the backups are in a bucket.
+ */
+const urlSchemePattern = /^[a-z][a-z0-9+.-]+:/i;
+
+export class DirectoryStorage implements BackupStorage {
+  readonly name: string;
+  readonly #dir: string;
+  readonly #disk: Disk;
+
+  /** @param make  creates the folder if its parent exists and its name does not begin like a URL */
+  constructor(dir: string, disk: Disk, make: boolean) {
+    this.name = dir;
+    this.#dir = resolve(dir);
+    this.#disk = disk;
+    const stat = statSync(this.#dir, { throwIfNoEntry: false });
+    if (stat === undefined && make && !urlSchemePattern.test(dir)) mkdirSync(this.#dir, { mode: 0o700 });
+    else this.#check();
+  }
+
+  /** @throws BackupError if the folder is not there */
+  #check(): void {
+    const stat = statSync(this.#dir, { throwIfNoEntry: false });
+    if (stat?.isDirectory() !== true)
+      throw new BackupError(
+        `${this.name} is ${stat === undefined ? 'not there' : 'no folder'}`,
+        'backups lie in a folder, or in s3://BUCKET/PREFIX',
+      );
+  }
+
+  async list(): Promise<StorageFileInfo[]> {
+    // Its disk may not be mounted any more.
+    this.#check();
+    return readdirSync(this.#dir).flatMap((name) => (name.startsWith(backupFilePrefix) ? (this.#stat(name) ?? []) : []));
+  }
+
+  async stat(name: string): Promise<StorageFileInfo | undefined> {
+    return this.#stat(name);
+  }
+
+  #stat(name: string): StorageFileInfo | undefined {
+    let stat: Stats | undefined;
+    try {
+      stat = statSync(join(this.#dir, name), { throwIfNoEntry: false });
+    } catch (error) {
+      // This is a link to itself, or into a folder without permission. Report it, and continue with
+      // the other files.
+      return { name, bytes: 0, changedMs: Infinity, fault: describeStorageError(error) };
+    }
+    // A copied file may have the modification time of the original, but its change time is new.
+    return stat?.isFile() === true ? { name, bytes: stat.size, changedMs: Math.max(stat.mtimeMs, stat.ctimeMs) } : undefined;
+  }
+
+  async read(name: string): Promise<Uint8Array | undefined> {
+    let fd: number;
+    try {
+      fd = openSync(join(this.#dir, name), 'r');
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+      throw error;
+    }
+    try {
+      const bytes = Buffer.alloc(smallFileBytesMax + 1);
+      let n = 0;
+      for (let more = -1; more !== 0 && n < bytes.length; n += more) more = readSync(fd, bytes, n, bytes.length - n, n);
+      if (n > smallFileBytesMax) throw new BackupError(`${join(this.name, name)} is too large for an entry of the catalogue`);
+      return bytes.subarray(0, n);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    const file = join(this.#dir, name);
+    // Two machines that back up the same cluster may write the same file of changes at the same
+    // time.
+    const part = `${file}.${randomBytes(4).toString('hex')}${partialFileSuffix}`;
+    try {
+      writeFileSync(part, bytes, { flag: 'wx', mode: 0o600, flush: true });
+    } catch (error) {
+      // If the disk is full, remove the incomplete file.
+      rmSync(part, { force: true });
+      // Node names the file only if it could not be opened.
+      throw Object.assign(error as NodeJS.ErrnoException, { path: file });
+    }
+    this.#rename(part, file);
+  }
+
+  async remove(name: string): Promise<void> {
+    try {
+      // Not `rmSync`: if the file belongs to another user, its error says "not a directory".
+      unlinkSync(join(this.#dir, name));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+    this.#sync();
+  }
+
+  async stage(name: string): Promise<StagedFile> {
+    const path = join(this.#dir, name);
+    const file = this.#disk.open(path + partialFileSuffix, { write: true, create: true, exclusive: true });
+    return {
+      file,
+      keep: async () => {
+        // Syncing gigabytes takes long. Do it outside the event loop, so that this run can continue
+        // to write its sign of life.
+        const again = await open(path + partialFileSuffix, 'r+');
+        await again.datasync().finally(() => again.close());
+        file.sync();
+        file.close();
+        this.#rename(path + partialFileSuffix, path);
+      },
+      abandon: async () => {
+        file.close();
+        await this.remove(name + partialFileSuffix);
+        await this.remove(name);
+      },
+    };
+  }
+
+  async open(name: string): Promise<DiskFile> {
+    return this.#disk.open(join(this.#dir, name), { write: false });
+  }
+
+  #rename(part: string, path: string): void {
+    renameSync(part, path);
+    this.#sync();
+  }
+
+  #sync(): void {
+    const fd = openSync(this.#dir, 'r');
+    try {
+      fsyncSync(fd);
+    } catch (error) {
+      // Some network file systems do not support syncing a folder, and do not need it.
+      if (!['EINVAL', 'ENOTSUP', 'EBADF'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    } finally {
+      closeSync(fd);
+    }
+  }
+}

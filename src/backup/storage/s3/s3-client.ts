@@ -1,0 +1,259 @@
+/**
+ * Sends signed requests to a bucket. Repeats them in the same cases as AWS's own programs, with
+ * increasing pauses and a limited number of attempts. Source: AWS SDKs reference guide, "Retry
+ * behavior"; S3 API reference, "Error responses".
+ */
+import { AwsV4Signer } from 'aws4fetch';
+import { createHash, type Hash } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
+import { setTimeout as pause } from 'node:timers/promises';
+import { BackupError } from '../../backup-error.ts';
+import { S3CredentialCache } from './s3-credential-cache.ts';
+import { CredentialIssuerUnavailable } from './s3-credential-providers.ts';
+import type { S3Credentials } from './s3-credentials.ts';
+import { S3HttpClient, type S3HttpResponse, type S3HttpRequest } from './s3-http.ts';
+import type { S3Settings } from './s3-settings.ts';
+import { xmlRootName, xmlElementText } from './s3-xml.ts';
+
+/**
+ * Number of attempts, and the pause after the first one, ms. The pause doubles after each attempt.
+ */
+const attempts = 5;
+const pauseMs = 250;
+/**
+ * Time limits for the first attempt of a small request, and for later ones. The first is short, since
+ * a lost connection never answers, and changes of a continuous backup wait meanwhile. Each attempt
+ * has twice the time of the one before, for services that are slow.
+ */
+const timeoutMs = 5000;
+const timeoutMsMax = 30_000;
+/** The slowest connection for which the time limits are enough, bytes per ms. */
+const bytesPerMsMin = 50;
+/** Time limit for the only attempt to remove leftover files after a signal to stop. */
+const cleanupTimeoutMs = 5_000;
+/**
+ * Services refuse requests whose time differs by more than 15 minutes. AWS's programs correct a
+ * difference of more than 5 minutes.
+ */
+const skewMaxMs = 5 * 60_000;
+
+/** Temporary errors, for which another attempt is useful whatever the HTTP status is. */
+const transientErrorCodes = new Set([
+  'BandwidthLimitExceeded',
+  'InternalError',
+  'OperationAborted',
+  'PriorRequestNotComplete',
+  'RequestLimitExceeded',
+  'RequestThrottled',
+  'RequestThrottledException',
+  'RequestTimeout',
+  'RequestTimeoutException',
+  'ServiceUnavailable',
+  'SlowDown',
+  'Throttling',
+  'ThrottlingException',
+  'TooManyRequests',
+  'TooManyRequestsException',
+]);
+const transientStatuses: readonly number[] = [408, 429, 500, 502, 503, 504, 509];
+/** Services refuse expired or revoked credentials with any of these, and with error codes of their own. */
+const authFailureStatuses: readonly number[] = [400, 401, 403];
+
+export interface S3RequestOptions {
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array | undefined;
+  /** Time limit for each attempt. Without it, the request is small, or only its body is large. */
+  readonly timeoutMs?: number;
+}
+
+export interface S3Response extends S3HttpResponse {
+  /** S3's error code; empty if the request succeeded. */
+  readonly code: string;
+}
+
+/** Clock, pauses and random numbers, which tests replace. */
+export interface S3RetryClock {
+  now(): number;
+  /** Keeps the process alive during the pause. @throws if `stop` is aborted */
+  pause(ms: number, stop: AbortSignal | undefined): Promise<void>;
+  /** Returns a signal that is aborted after this time. */
+  limit(ms: number): AbortSignal;
+  /** Returns a number from 0 to 1, so that several machines do not retry at the same moment. */
+  random(): number;
+}
+
+const realTime: S3RetryClock = {
+  now: () => Date.now(),
+  pause: (ms, stop) => pause(ms, undefined, stop === undefined ? {} : { signal: stop }),
+  limit: (ms) => AbortSignal.timeout(ms),
+  random: () => Math.random(),
+};
+
+export class S3Client {
+  /** Name of the place, for error messages. */
+  readonly #name: string;
+  readonly #settings: S3Settings;
+  readonly #stop: AbortSignal | undefined;
+  readonly #time: S3RetryClock;
+  readonly #http: S3HttpClient;
+  readonly #credentials: S3CredentialCache;
+  /** How far the service's clock is ahead of this machine's. */
+  #skewMs = 0;
+
+  constructor(name: string, settings: S3Settings, stop: AbortSignal | undefined, time: S3RetryClock = realTime) {
+    this.#name = name;
+    this.#settings = settings;
+    this.#credentials = new S3CredentialCache(settings.loadCredentials, () => time.now() + this.#skewMs);
+    this.#stop = stop;
+    this.#time = time;
+    this.#http = new S3HttpClient(settings);
+  }
+
+  /**
+   * Sends a request, and repeats it if the network or the service fails.
+   *
+   * @param name  name of a file below the prefix; empty for the bucket itself
+   * @throws BackupError if the status is not among `statuses`, or if an answer with status 200
+   * contains an error
+   */
+  async ask(method: string, name: string, statuses: readonly number[], ask: S3RequestOptions = {}): Promise<S3Response> {
+    const url = this.#urlOf(name, ask.query);
+    const headers = { ...ask.headers, ...checksums(ask.body) };
+    const stop = method === 'DELETE' ? undefined : this.#stop;
+    const bodyMs = Math.ceil((ask.body?.length ?? 0) / bytesPerMsMin);
+    /** The first refusal. It is final unless a reload gives other credentials. */
+    let refusal: { readonly credentials: S3Credentials; readonly answer: S3Response } | undefined;
+    for (let attempt = 1; ; attempt++) {
+      stop?.throwIfAborted();
+      const leaving = this.#stop?.aborted === true;
+      const limitMs = ask.timeoutMs ?? Math.min(timeoutMsMax, timeoutMs * 2 ** (attempt - 1)) + bodyMs;
+      let credentials: S3Credentials | undefined;
+      let answer: S3Response | undefined;
+      let failed: unknown;
+      try {
+        credentials = await this.#credentials.get(leaving ? this.#time.limit(cleanupTimeoutMs) : stop);
+        if (refusal !== undefined && areSame(credentials, refusal.credentials)) answer = refusal.answer;
+        else {
+          const signal = AbortSignal.any([this.#time.limit(leaving ? cleanupTimeoutMs : limitMs), ...(stop === undefined ? [] : [stop])]);
+          answer = await this.#sendOnce(url, credentials, { method, headers, body: ask.body, signal });
+        }
+      } catch (error) {
+        failed = error;
+      }
+      // The service may send status 200 before it knows whether the operation succeeds.
+      if (answer !== undefined && statuses.includes(answer.status) && !(answer.status === 200 && answer.code !== '')) return answer;
+      stop?.throwIfAborted();
+      const isLast = attempt === attempts || leaving;
+      const isTemporary = credentials === undefined ? failed instanceof CredentialIssuerUnavailable : this.#isRetryable(answer);
+      if (!isTemporary && refusal === undefined && credentials !== undefined && answer && authFailureStatuses.includes(answer.status)) {
+        refusal = { credentials, answer };
+        this.#credentials.refuse(credentials);
+        if (!isLast) continue;
+      }
+      if (isLast || !isTemporary) throw answer === undefined ? this.#noResponseError(url, failed) : this.refused(name, answer);
+      await this.#time.pause(pauseMs * 2 ** attempt * (0.5 + this.#time.random() / 2), stop).catch(() => stop?.throwIfAborted());
+    }
+  }
+
+  #urlOf(name: string, query: S3RequestOptions['query'] = {}): URL {
+    const { bucketUrl, prefix } = this.#settings;
+    const path = name === '' ? '' : (prefix + name).split('/').map(encodeSigningPath).join('/');
+    const pairs = Object.entries(query).map(([key, value]) => `${encodeSigningPath(key)}=${encodeSigningPath(value)}`);
+    return new URL(`${bucketUrl}/${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`);
+  }
+
+  async #sendOnce(url: URL, { accessKeyId, secretAccessKey, sessionToken }: S3Credentials, request: S3HttpRequest): Promise<S3Response> {
+    const signer = new AwsV4Signer({
+      method: request.method,
+      url: url.href,
+      headers: request.headers,
+      accessKeyId,
+      secretAccessKey,
+      ...(sessionToken === undefined ? {} : { sessionToken }),
+      region: this.#settings.region,
+      service: 's3',
+      datetime: new Date(this.#time.now() + this.#skewMs).toISOString().replace(/[:-]|\.\d{3}/g, ''),
+    });
+    const signed = Object.fromEntries((await signer.sign()).headers);
+    // Request the bytes as they are stored, since proxies and some services would compress them.
+    // Proxies may also change this header, so it is not signed.
+    const answer = await this.#http.send(url, { ...request, headers: { ...signed, 'accept-encoding': 'identity' } });
+    return { ...answer, code: parseErrorCode(answer) };
+  }
+
+  /** Whether another attempt with the same credentials may succeed. Corrects the clock difference for it. */
+  #isRetryable(answer: S3Response | undefined): boolean {
+    if (answer === undefined) return true;
+    const { status, headers, code } = answer;
+    if (transientStatuses.includes(status) || transientErrorCodes.has(code)) return true;
+    const skewMs = Date.parse(headers.date ?? '') - this.#time.now();
+    if ((status !== 403 && status !== 400) || !(Math.abs(skewMs - this.#skewMs) > skewMaxMs)) return false;
+    this.#skewMs = skewMs;
+    return true;
+  }
+
+  #noResponseError(url: URL, error: unknown): BackupError {
+    if (error instanceof BackupError) return error;
+    return new BackupError(`${url.origin} does not answer: ${innermostMessage(error)}`, undefined, { cause: error });
+  }
+
+  /** Converts an answer to an error. */
+  refused(name: string, { status, headers, body, code }: S3Response): BackupError {
+    const text = body.toString('utf8');
+    const region = getResponseHeader(headers, 'x-amz-bucket-region') || xmlElementText(text, 'Region');
+    if (status >= 300 && status < 500 && region !== '' && region !== this.#settings.region)
+      return new BackupError(`the bucket of ${this.#name} is in the region ${region}`, `set AWS_REGION=${region}`);
+    const message = xmlElementText(text, 'Message');
+    const what = `${this.#name}${name === '' ? '' : `, ${name}`}: ${code || `status ${status}`}${message === '' ? '' : ` (${message})`}`;
+    return new BackupError(what, remedyFor(status, code, getResponseHeader(headers, 'location')));
+  }
+}
+
+const areSame = (a: S3Credentials, b: S3Credentials): boolean =>
+  a.accessKeyId === b.accessKeyId && a.secretAccessKey === b.secretAccessKey && a.sessionToken === b.sessionToken;
+
+function remedyFor(status: number, code: string, location: string): string | undefined {
+  if (code === 'InvalidObjectState')
+    return 'it lies in an archive: have the service restore it first, such as with `aws s3api restore-object`';
+  if (status === 413) return 'the service, or a proxy before it, has to take requests of 16 MiB';
+  if (status >= 300 && status < 400 && URL.canParse(location)) return `it sends to ${new URL(location).origin}: is that the endpoint?`;
+  return undefined;
+}
+
+/**
+ * Encodes a path as required for signatures (RFC 3986), so that the service does not encode it
+ * differently.
+ */
+function encodeSigningPath(text: string): string {
+  return encodeURIComponent(text).replace(/[!'()*]/g, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`);
+}
+
+/**
+ * Buckets with object lock require an MD5 for each file and each part. The signature requires a
+ * SHA-256.
+ */
+function checksums(body: Uint8Array | undefined): Readonly<Record<string, string>> {
+  const sum = (kind: string): Hash => createHash(kind).update(body ?? '');
+  const sha256 = { 'x-amz-content-sha256': sum('sha256').digest('hex') };
+  return body === undefined ? sha256 : { ...sha256, 'content-md5': sum('md5').digest('base64') };
+}
+
+function parseErrorCode({ body }: S3HttpResponse): string {
+  // Errors are small XML documents. A larger body is a file.
+  if (body.length > 64 * 1024) return '';
+  const text = body.toString('utf8');
+  return xmlRootName(text) === 'Error' ? xmlElementText(text, 'Code') : '';
+}
+
+export function getResponseHeader(headers: IncomingHttpHeaders, name: string): string {
+  return String(headers[name] ?? '');
+}
+
+/** The innermost cause is the most specific: `connect ECONNREFUSED 127.0.0.1:9000`. */
+function innermostMessage(error: unknown): string {
+  let text = '';
+  for (let e = error, depth = 0; e instanceof Error && depth < 8; e = e.cause, depth++)
+    text = e.message || (e as NodeJS.ErrnoException).code || text;
+  return text;
+}

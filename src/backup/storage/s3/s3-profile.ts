@@ -1,0 +1,132 @@
+/**
+ * Reads the configuration files of AWS's programs. Source: AWS CLI user guide, "Configuration and
+ * credential file settings". Indented lines are read as in botocore's configloader.
+ */
+import { readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { decodeTextWithBom } from '../../../base/text/file-text.ts';
+import { BackupError } from '../../backup-error.ts';
+
+export type AwsEnvironment = Readonly<Partial<Record<string, string>>>;
+
+/**
+ * Values by name, in lower case. A nested setting has its parent's name in front:
+ * `s3.endpoint_url`.
+ */
+export type AwsConfigSection = ReadonlyMap<string, string>;
+
+export interface AwsProfile {
+  readonly name: string;
+  /** False if neither file has the profile. */
+  readonly found: boolean;
+  /** The settings of both files. If both have one, that of the credentials file is used. */
+  readonly settings: AwsConfigSection;
+  /**
+   * The settings of each file separately. An access key id and its secret must come from the same
+   * file.
+   */
+  readonly config: AwsConfigSection;
+  readonly credentials: AwsConfigSection;
+  /** The settings of the `[services NAME]` section that the profile selects. */
+  readonly services: AwsConfigSection;
+  /**
+   * Why one of the files cannot be read although it exists. Thrown only if a setting from it may be
+   * needed.
+   */
+  readonly fault: BackupError | undefined;
+  /** Paths for error messages. */
+  readonly files: { readonly config: string; readonly credentials: string };
+}
+
+export function readAwsProfile(env: AwsEnvironment): AwsProfile {
+  const name = env['AWS_PROFILE'] || env['AWS_DEFAULT_PROFILE'] || 'default';
+  const files = {
+    config: pathOf(env['AWS_CONFIG_FILE'] || '~/.aws/config'),
+    credentials: pathOf(env['AWS_SHARED_CREDENTIALS_FILE'] || '~/.aws/credentials'),
+  };
+  let fault: BackupError | undefined;
+  const read = (file: string): ReadonlyMap<string, AwsConfigSection> => {
+    try {
+      return readSections(file);
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+      fault ??= error;
+      return new Map();
+    }
+  };
+  const sections = read(files.config);
+  const config = sections.get(`profile ${name}`) ?? sections.get(name);
+  const credentials = read(files.credentials).get(name);
+  const settings = new Map([...(config ?? []), ...(credentials ?? [])]);
+  return {
+    name,
+    found: config !== undefined || credentials !== undefined,
+    settings,
+    config: config ?? new Map(),
+    credentials: credentials ?? new Map(),
+    services: sections.get(`services ${settings.get('services') ?? ''}`) ?? new Map(),
+    fault,
+    files,
+  };
+}
+
+function pathOf(path: string): string {
+  return path.startsWith('~/') ? join(homedir(), path.slice(2)) : path;
+}
+
+function readSections(file: string): ReadonlyMap<string, AwsConfigSection> {
+  let text: string;
+  try {
+    text = decodeTextWithBom(readFileSync(file));
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return new Map();
+    throw new BackupError(`${file} cannot be read: ${message}`, undefined, { cause: error });
+  }
+  return parseAwsConfigSections(text, file);
+}
+
+/** @throws BackupError for an invalid line, since AWS's programs refuse such a file too */
+export function parseAwsConfigSections(text: string, file: string): ReadonlyMap<string, AwsConfigSection> {
+  const sections = new Map<string, Map<string, string>>();
+  let section: Map<string, string> | undefined;
+  /** The last setting that can have nested settings. */
+  let above = { name: '', indent: 0, isOpen: false };
+  for (const [i, line] of text
+    .replace(/^\uFEFF/, '')
+    .split(/\r?\n/)
+    .entries()) {
+    // A comment begins a line or follows a space.
+    const content = line.replace(/(^|\s)[#;].*$/, '').trimEnd();
+    if (content === '') continue;
+    const indent = content.search(/\S/);
+    const isBelow = above.name !== '' && indent > above.indent;
+    const heading = isBelow ? undefined : /^\s*\[(.+)\]$/.exec(content)?.[1];
+    if (heading !== undefined) {
+      const name = normalizeHeading(heading);
+      section = sections.get(name) ?? new Map();
+      sections.set(name, section);
+      above = { name: '', indent: 0, isOpen: false };
+      continue;
+    }
+    const [, key = '', value = ''] = /^\s*([^\s=:]+)\s*[=:]\s*(.*)$/.exec(content) ?? [];
+    if (key === '' || section === undefined)
+      throw new BackupError(`line ${i + 1} of ${file} is no setting`, 'a line is NAME = VALUE, below a [PROFILE]');
+    // AWS's programs would read this line as part of the value above it.
+    if (isBelow && !above.isOpen) throw new BackupError(`line ${i + 1} of ${file} is indented further than ${above.name} above it`);
+    const name = key.toLowerCase();
+    if (isBelow) section.set(`${above.name}.${name}`, value);
+    else {
+      section.set(name, value);
+      above = { name, indent, isOpen: value === '' };
+    }
+  }
+  return sections;
+}
+
+/** Removes the quotes of `profile "a b"`, and extra spaces as in `profile   a`. */
+function normalizeHeading(text: string): string {
+  const [, kind = '', name = ''] = /^\s*(profile|services|sso-session)\s+(.*?)\s*$/.exec(text) ?? [];
+  return kind === '' ? text.trim() : `${kind} ${name.replace(/^(["'])(.*)\1$/, '$2')}`;
+}

@@ -1,0 +1,64 @@
+/**
+ * Determines how to connect to a bucket's service: which CA certificates to trust, and which proxy
+ * to use.
+ */
+import { BlockList, isIP } from 'node:net';
+import { rootCertificates } from 'node:tls';
+import { loadSystemCAs } from '../../../wire/system-cas.ts';
+import { BackupError } from '../../backup-error.ts';
+import type { AwsEnvironment } from './s3-profile.ts';
+
+/**
+ * Returns the trusted CA certificates. As in AWS's programs, a bundle (`AWS_CA_BUNDLE`,
+ * `ca_bundle`) replaces those of Node and the operating system. Certificates from `SSL_CERT_FILE`
+ * and `NODE_EXTRA_CA_CERTS` are added to it.
+ *
+ * @throws BackupError
+ */
+export function loadTrustedCaCertificates(bundle: string, env: AwsEnvironment): string {
+  const inFile = (file = ''): string => (file === '' ? '' : (loadSystemCAs({ SSL_CERT_FILE: file }) ?? ''));
+  const isNamed = Boolean(env['SSL_CERT_FILE'] || env['SSL_CERT_DIR']);
+  const usual = bundle === '' ? rootCertificates : [inFile(bundle)];
+  if (usual[0] === '') throw new BackupError(`there are no certificates in ${bundle}`, 'AWS_CA_BUNDLE or ca_bundle names it');
+  const machine = bundle === '' || isNamed ? loadSystemCAs(env) : undefined;
+  return [...usual, machine ?? '', inFile(env['NODE_EXTRA_CA_CERTS'])].join('\n');
+}
+
+/**
+ * Returns the proxy for a URL; undefined if there is none. As in most programs, variables in lower
+ * case come first. @throws BackupError
+ */
+export function httpProxyForUrl(url: URL, env: AwsEnvironment): URL | undefined {
+  const name = url.protocol === 'https:' ? 'https_proxy' : 'http_proxy';
+  const value = env[name] || env[name.toUpperCase()] || '';
+  if (value === '' || bypassesProxy(url, env['no_proxy'] || env['NO_PROXY'] || '')) return undefined;
+  const text = value.includes('://') ? value : `http://${value}`;
+  if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol))
+    throw new BackupError(`${name} is no URL of an HTTP proxy`, 'such as http://proxy.example.com:3128');
+  return new URL(text);
+}
+
+/**
+ * Whether a host is reached without a proxy. This is always so for the local machine, as in Go
+ * programs, and for hosts in `list`: `*`, a domain with its subdomains, an IP address, or a network
+ * such as 10.0.0.0/8. Except for networks, each may have a port.
+ */
+function bypassesProxy(url: URL, list: string): boolean {
+  const host = url.hostname.replace(/^\[|\]$/g, '').toLowerCase();
+  const port = url.port || (url.protocol === 'https:' ? '443' : '80');
+  const family = isIP(host) === 6 ? 'ipv6' : 'ipv4';
+  const networks = new BlockList();
+  networks.addSubnet('127.0.0.0', 8);
+  networks.addAddress('::1', 'ipv6');
+  if (host === 'localhost') return true;
+  for (const item of list.toLowerCase().split(/[\s,]+/)) {
+    if (item === '*') return true;
+    const [, address = '', bits = ''] = /^([\d.]+|[\da-f:.]+)\/(\d+)$/.exec(item) ?? [];
+    const kind = isIP(address);
+    if (kind !== 0 && Number(bits) <= (kind === 6 ? 128 : 32)) networks.addSubnet(address, Number(bits), kind === 6 ? 'ipv6' : 'ipv4');
+    const [, named = '', onPort = port] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(isIP(item) === 6 ? `[${item}]` : item) ?? [];
+    const domain = named.replace(/^\*?\./, '');
+    if (domain !== '' && onPort === port && (host === domain || (isIP(host) === 0 && host.endsWith(`.${domain}`)))) return true;
+  }
+  return isIP(host) !== 0 && networks.check(host, family);
+}

@@ -1,0 +1,255 @@
+/**
+ * Backups in a bucket of any S3 service. Large files are first stored in a temporary file without a
+ * name, since they need random access. It disappears even if the process is killed.
+ */
+import { createHash } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Disk, DiskFile } from '../../../base/disk.ts';
+import { BackupError } from '../../backup-error.ts';
+import { backupFilePrefix } from '../../catalog.ts';
+import { partialFileSuffix, smallFileBytesMax, type BackupStorage, type StorageTransferProgress, type StagedFile, type StorageFileInfo } from '../storage.ts';
+import { getResponseHeader, S3Client, type S3RetryClock } from './s3-client.ts';
+import type { S3Settings } from './s3-settings.ts';
+import { findXmlElements, escapeXml, xmlRootName, xmlElementText } from './s3-xml.ts';
+
+/** Size of each part in uploads and downloads. A file has at most 10,000 parts. */
+const partBytesMin = 16 * 1024 * 1024;
+const partsMax = 10_000;
+const partTimeoutMs = 5 * 60_000;
+/** Each attempt whose answer comes too late leaves an upload behind. */
+const beginTimeoutMs = 30_000;
+
+export interface S3StorageOptions {
+  /** Cancels requests to the bucket. */
+  readonly stop?: AbortSignal | undefined;
+  readonly progress?: StorageTransferProgress;
+  readonly time?: S3RetryClock;
+}
+
+export class S3Storage implements BackupStorage {
+  readonly name: string;
+  readonly #prefix: string;
+  readonly #client: S3Client;
+  readonly #disk: Disk;
+  readonly #progress: StorageTransferProgress | undefined;
+
+  constructor(name: string, settings: S3Settings, disk: Disk, options: S3StorageOptions = {}) {
+    this.name = name;
+    this.#prefix = settings.prefix;
+    this.#client = new S3Client(name, settings, options.stop, options.time);
+    this.#disk = disk;
+    this.#progress = options.progress;
+  }
+
+  async list(): Promise<StorageFileInfo[]> {
+    const found: StorageFileInfo[] = [];
+    for await (const page of this.#pages({ 'list-type': '2' }, backupFilePrefix, { 'continuation-token': 'NextContinuationToken' }))
+      for (const one of findXmlElements(page, 'Contents')) {
+        const name = this.#nameOf(page, one);
+        if (name !== undefined)
+          found.push({ name, bytes: Number(xmlElementText(one, 'Size')), changedMs: this.#parseTime(xmlElementText(one, 'LastModified')) });
+      }
+    const uploads = (await this.#uploads(backupFilePrefix)).map(({ name, begunMs }) => ({ name: name + partialFileSuffix, bytes: 0, changedMs: begunMs }));
+    return [...found, ...uploads];
+  }
+
+  /**
+   * @param next  how to request the next page: the names of the parameters, and of the elements
+   * that contain their values
+   */
+  async *#pages(query: Readonly<Record<string, string>>, begin: string, next: Readonly<Record<string, string>>): AsyncGenerator<string> {
+    const kind = 'uploads' in query ? 'ListMultipartUploadsResult' : 'ListBucketResult';
+    // Some services do not support multipart uploads, or do not let every user list them.
+    const statuses = 'uploads' in query ? [200, 400, 403, 404, 405, 501] : [200];
+    let from: Readonly<Record<string, string>> = {};
+    // A writer that may not delete leaves millions of files, so the number of pages has no limit.
+    for (const seen = new Set<string>(); !seen.has(JSON.stringify(from));) {
+      seen.add(JSON.stringify(from));
+      const asked = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
+      const { status, body } = await this.#client.ask('GET', '', statuses, { query: asked });
+      const text = body.toString('utf8');
+      if (status !== 200) return;
+      if (xmlRootName(text) !== kind)
+        throw new BackupError(`what answers for ${this.name} does not speak S3`, 'check the endpoint: a console often has another port');
+      yield text;
+      if (xmlElementText(text, 'IsTruncated') !== 'true') return;
+      const markerOf = (from: string): string =>
+        from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
+      const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, markerOf(from)]));
+      if (Object.values(following)[0] === '') throw new BackupError(`the service of ${this.name} does not say how its list goes on`);
+      from = following;
+    }
+    throw new BackupError(`the service of ${this.name} repeats a page of its list`);
+  }
+
+  /**
+   * The name below the prefix. Undefined for other files, since some services compare only part of
+   * the prefix.
+   */
+  #nameOf(page: string, xml: string): string | undefined {
+    const name = this.#decodeListedKey(page, xmlElementText(xml, 'Key'));
+    return this.#isOurs(name) ? name.slice(this.#prefix.length) : undefined;
+  }
+
+  /**
+   * Not all services encode the names in a listing when asked to, and some encode them without
+   * saying so.
+   */
+  #decodeListedKey(page: string, given: string): string {
+    const names = xmlElementText(page, 'EncodingType') === 'url' ? [decodeListedName(given), given] : [given, decodeListedName(given)];
+    return names.find((name) => this.#isOurs(name)) ?? given;
+  }
+
+  #isOurs(name: string): boolean {
+    return name.startsWith(this.#prefix + backupFilePrefix);
+  }
+
+  /** These times decide whether a run is considered dead, so never invent one. */
+  #parseTime(text: string): number {
+    const ms = Date.parse(text);
+    if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not say when a file was written`);
+    return ms;
+  }
+
+  /** Lists multipart uploads that were neither completed nor aborted. */
+  async #uploads(begin: string): Promise<{ readonly name: string; readonly id: string; readonly begunMs: number }[]> {
+    const next = { 'key-marker': 'NextKeyMarker', 'upload-id-marker': 'NextUploadIdMarker' };
+    const found = [];
+    for await (const page of this.#pages({ uploads: '' }, begin, next))
+      for (const one of findXmlElements(page, 'Upload')) {
+        const name = this.#nameOf(page, one);
+        if (name !== undefined) found.push({ name, id: xmlElementText(one, 'UploadId'), begunMs: this.#parseTime(xmlElementText(one, 'Initiated')) });
+      }
+    return found;
+  }
+
+  async stat(name: string): Promise<StorageFileInfo | undefined> {
+    const { status, headers } = await this.#client.ask('HEAD', name, [200, 404]);
+    if (status === 404) return undefined;
+    const [bytes, written] = [getResponseHeader(headers, 'content-length'), getResponseHeader(headers, 'last-modified')];
+    // Some proxies remove these headers from answers without a body. Then list the file instead.
+    if (bytes === '' || written === '') return (await this.list()).find((one) => one.name === name);
+    return { name, bytes: Number(bytes), changedMs: this.#parseTime(written) };
+  }
+
+  async read(name: string): Promise<Uint8Array | undefined> {
+    const headers = { range: `bytes=0-${smallFileBytesMax}` };
+    const { status, body } = await this.#client.ask('GET', name, [200, 206, 404, 416], { headers });
+    if (status === 404) return undefined;
+    // Status 416: an empty file has no first byte.
+    if (status === 416) return new Uint8Array();
+    if (body.length > smallFileBytesMax) throw new BackupError(`${name} is too large for an entry of the catalogue`);
+    return body;
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    await this.#client.ask('PUT', name, [200], { body: bytes });
+  }
+
+  async remove(name: string): Promise<void> {
+    if (!name.endsWith(partialFileSuffix)) {
+      await this.#client.ask('DELETE', name, [200, 204, 404]);
+      return;
+    }
+    const whole = name.slice(0, -partialFileSuffix.length);
+    for (const { name: of, id } of await this.#uploads(whole)) if (of === whole) await this.#abortUpload(whole, id);
+  }
+
+  async #abortUpload(name: string, uploadId: string): Promise<void> {
+    await this.#client.ask('DELETE', name, [200, 204, 404], { query: { uploadId } });
+  }
+
+  async stage(name: string): Promise<StagedFile> {
+    const file = this.#createTempFile(name);
+    let uploadId: string | undefined;
+    return {
+      file,
+      keep: async () => {
+        const bytes = file.size();
+        if (bytes <= partBytesMin) await this.#client.ask('PUT', name, [200], { body: readPart(file, 0, bytes), timeoutMs: partTimeoutMs });
+        else {
+          const begun = await this.#client.ask('POST', name, [200], { query: { uploads: '' }, timeoutMs: beginTimeoutMs });
+          uploadId = xmlElementText(begun.body.toString('utf8'), 'UploadId');
+          await this.#upload(name, uploadId, file, bytes);
+          uploadId = undefined;
+        }
+        file.close();
+      },
+      abandon: async () => {
+        file.close();
+        try {
+          if (uploadId !== undefined) await this.#abortUpload(name, uploadId);
+        } finally {
+          // The upload may have succeeded although its answer was lost.
+          await this.remove(name);
+        }
+      },
+    };
+  }
+
+  async #upload(name: string, uploadId: string, file: DiskFile, bytes: number): Promise<void> {
+    const pieceBytes = Math.max(partBytesMin, Math.ceil(bytes / partsMax));
+    let parts = '';
+    for (let n = 1, at = 0; at < bytes; n++, at += pieceBytes) {
+      const query = { partNumber: String(n), uploadId };
+      const body = readPart(file, at, pieceBytes);
+      const { headers } = await this.#client.ask('PUT', name, [200], { query, body, timeoutMs: partTimeoutMs });
+      this.#progress?.('upload', Math.min(bytes, at + pieceBytes), bytes);
+      // Some proxies remove the ETag header. Without encryption by the service, the tag is the MD5.
+      const tag = getResponseHeader(headers, 'etag') || `"${createHash('md5').update(body).digest('hex')}"`;
+      parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`;
+    }
+    const body = Buffer.from(`<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`, 'utf8');
+    const done = await this.#client.ask('POST', name, [200, 404], { query: { uploadId }, body, timeoutMs: partTimeoutMs });
+    // If the answer to the first request was lost, the repeated request finds no upload, but the
+    // file exists.
+    if (done.status !== 200 && (await this.stat(name))?.bytes !== bytes) throw this.#client.refused(name, done);
+  }
+
+  async open(name: string): Promise<DiskFile> {
+    const bytes = (await this.stat(name))?.bytes;
+    if (bytes === undefined) throw new BackupError(`${name} is not in ${this.name} any more`);
+    const file = this.#createTempFile(name);
+    try {
+      for (let at = 0; at < bytes; at += partBytesMin) {
+        const end = Math.min(bytes, at + partBytesMin);
+        const headers = { range: `bytes=${at}-${end - 1}` };
+        const { body } = await this.#client.ask('GET', name, [200, 206], { headers, timeoutMs: partTimeoutMs });
+        if (body.length !== end - at) throw new BackupError(`${this.name} gave ${body.length} bytes of ${name} instead of ${end - at}`);
+        file.write(body, at);
+        this.#progress?.('download', end, bytes);
+      }
+      return file;
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+  }
+
+  /** Creates a temporary file that disappears when the process ends. */
+  #createTempFile(name: string): DiskFile {
+    const dir = mkdtempSync(join(tmpdir(), 'tsetcd-backup-'));
+    try {
+      return this.#disk.open(join(dir, name), { write: true, create: true, exclusive: true });
+    } finally {
+      rmSync(dir, { recursive: true, force: true });
+    }
+  }
+}
+
+function readPart(file: DiskFile, at: number, bytesMax: number): Uint8Array {
+  const bytes = Buffer.alloc(Math.min(bytesMax, file.size() - at));
+  file.read(bytes, at);
+  return bytes;
+}
+
+/** Decodes a name from a listing. */
+function decodeListedName(name: string): string {
+  try {
+    return decodeURIComponent(name.replaceAll('+', ' '));
+  } catch {
+    return name;
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * Makes a backup in this order: write it, read it back, make it durable, list it. So an incomplete
+ * backup is never listed, even after a crash.
+ */
+import { createHash } from 'node:crypto';
+import { hostname } from 'node:os';
+import type { DiskFile } from '../base/disk.ts';
+import { BackupError } from './backup-error.ts';
+import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId, parseManifest } from './catalog.ts';
+import { DifferentialBackup } from './differential/differential-backup.ts';
+import { pinBaseFullBackup } from './differential/full-backup.ts';
+import type { BackupEncryption, BackupEncryptor } from './crypto/encryption.ts';
+import { identifyBackupHistory, BaseMismatch } from './lineage/history.ts';
+import type { BackupStorage, StagedFile } from './storage/storage.ts';
+import { markerToLeaseId, deriveMarkerId } from './lineage/containment-proof.ts';
+import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from './run-heartbeat.ts';
+import type { Fingerprinter } from './lineage/fingerprint.ts';
+import { FileNotListedError, waitUntilFilesListed } from './wait-listed.ts';
+
+export { BaseMismatch };
+
+/** What the member reported about itself. */
+export interface SnapshotInfo {
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly version: string;
+  readonly quotaBytes?: number;
+  /** The cluster did not accept the mark. */
+  readonly unmarked?: boolean;
+  /** The member's data differs from that of other members. */
+  readonly corrupt?: boolean;
+  /** The whole backup that this one continues. */
+  readonly since?: Manifest | undefined;
+}
+
+export interface ChainBaseOptions {
+  /** See `HistoryOptions`. */
+  readonly lostLines: ReadonlySet<string>;
+  /**
+   * Called when the snapshot was read, with its revision. Returns the id of the line that contains
+   * this revision. @throws if the cluster was set back
+   */
+  idAt(revision: number): Promise<string>;
+}
+
+export interface MakeBackupOptions {
+  readonly place: BackupStorage;
+  /** Undefined = no encryption. */
+  readonly key: BackupEncryption | undefined;
+  readonly timeMs: number;
+  /** See `BackupRunHeartbeat`. */
+  readonly silenceMs: number;
+  /** Set if this backup is the base of a continuous backup. */
+  readonly line?: ChainBaseOptions | undefined;
+  /**
+   * Continue a whole backup that is younger than this, ms, and store only what is new. By default,
+   * store everything.
+   */
+  readonly wholeEveryMs?: number;
+  /**
+   * Delivers the whole snapshot. If a member fails in the middle, calls `restart`, which discards
+   * its data, and continues with another member. At the end, grants a lease with the id `mark`
+   * through the same member.
+   * @param wholeOf  returns the whole backup of a cluster that can be continued. Then the snapshot
+   * may be a difference to that one
+   */
+  take(
+    write: (bytes: Uint8Array) => void,
+    restart: () => void,
+    mark: bigint,
+    wholeOf: (clusterId: string) => Promise<Manifest | undefined>,
+  ): Promise<SnapshotInfo>;
+  /**
+   * Reads a whole snapshot, and passes all of it to the tracer. @throws if the snapshot could not
+   * be restored
+   */
+  check(snapshot: DiskFile, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
+}
+
+export interface BackupResult {
+  readonly entry: Manifest;
+  /** Number of incomplete backups of other runs that were removed. */
+  readonly cleared: number;
+  /**
+   * Leases that are no longer needed: those of earlier backups that this one contains, and of
+   * incomplete backups that were removed.
+   */
+  readonly marksServed?: readonly bigint[];
+  /** Messages for the user, one line each. */
+  readonly notes?: readonly string[];
+}
+
+const readChunkBytes = 1024 * 1024;
+/** A smaller difference between clocks is not reported, ms. */
+export const clockSkewWarningMs = 600_000;
+
+/**
+ * Compares this machine's clock with that of the place, which is the same for all machines. The
+ * user has to find out which one is wrong before a restore depends on it.
+ */
+function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: number): string[] {
+  if (!(Math.abs(placeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(placeMs)) return [];
+  const [here, there] = [timeMs, placeMs].map((ms) => new Date(ms).toISOString());
+  return [
+    `the clock of this machine says ${here}, and that of ${name} ${there}: \`restore --at\` goes by the first, so look which is wrong`,
+  ];
+}
+
+/** @throws BaseMismatch if the backup has to be whole */
+export async function makeBackup(options: MakeBackupOptions): Promise<BackupResult> {
+  const { place, timeMs, silenceMs, wholeEveryMs: everyMs = 0 } = options;
+  const began = performance.now();
+  const stem = newBackupId(timeMs);
+  const hold = new BackupRunHeartbeat(place, stem, silenceMs);
+  const notes: string[] = [];
+  const tell = (line: string): number => notes.push(line);
+  let stage: StagedFile | undefined;
+  let left = false;
+  let mayBeSeen = false;
+  try {
+    const now = await hold.begin();
+    notes.push(...describeClockSkew(place, timeMs, now));
+    const cleared = await cleanUpKilledBackupRuns(place, await place.list(), now, silenceMs, tell);
+    const seal = await options.key?.begin();
+    stage = await place.stage(backupDataFileName(stem));
+    const mark = deriveMarkerId(backupDataFileName(stem));
+    const wholeOf = async (clusterId: string): Promise<Manifest | undefined> =>
+      everyMs === 0 ? undefined : pinBaseFullBackup(place, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
+    const taken = await write(stage.file, seal, (out, restart) => options.take(out, restart, markerToLeaseId(mark), wholeOf));
+    const { bytes, sha256 } = await hashBackupFile(stage.file);
+    if (bytes !== taken.bytes || sha256 !== taken.sha256) throw new BackupError(`${place.name} does not give back what was written to it`);
+    const snapshot = seal === undefined ? stage.file : seal.reader(stage.file);
+    const newest = taken.since === undefined ? snapshot : DifferentialBackup.in(snapshot)?.snapshot;
+    if (newest === undefined) throw new TypeError('no difference');
+    const { marksServed, ...found } = await identifyBackupHistory(newest, { ...options, ...taken, lostLines: options.line?.lostLines, tell });
+    const line = await options.line?.idAt(found.revision);
+    await stage.keep();
+    const text = encodeManifest({
+      name: backupDataFileName(stem),
+      // Not the time when the run began: `restore --at` must not choose a backup with later writes.
+      time: new Date(timeMs + Math.ceil(taken.firstAt - began)).toISOString(),
+      clusterId: taken.clusterId,
+      memberId: taken.memberId,
+      host: hostname(),
+      version: taken.version,
+      ...(taken.quotaBytes === undefined ? {} : { quotaBytes: taken.quotaBytes }),
+      bytes,
+      sha256,
+      ...seal?.note,
+      ...found,
+      mark,
+      ...(line === undefined ? {} : { line }),
+      ...(taken.unmarked === true ? { unmarked: true } : {}),
+      ...(taken.corrupt === true ? { corrupt: true } : {}),
+      ...(taken.since === undefined ? {} : { since: taken.since.name }),
+    });
+    hold.check();
+    if (taken.since !== undefined && (await place.stat(taken.since.name)) === undefined) throw new BaseMismatch(taken.since);
+    mayBeSeen = true;
+    await place.write(manifestFileName(stem), text);
+    await verifyBackupListed(place, stem, bytes);
+    stage = undefined;
+    const marksOfCleared = cleared.map((name) => markerToLeaseId(deriveMarkerId(name)));
+    return { entry: parseManifest(manifestFileName(stem), text), cleared: cleared.length, marksServed: [...marksServed, ...marksOfCleared], notes };
+  } catch (error) {
+    // If something cannot be removed now, a later run removes it.
+    const failed = (): boolean => (left = true);
+    // Another machine may have seen the entry and removed earlier backups since. So keep this
+    // backup, unless the place certainly does not contain its entry.
+    const stays = mayBeSeen && !(error instanceof FileNotListedError) && (await place.stat(manifestFileName(stem)).catch(failed)) !== undefined;
+    if (!stays) {
+      await place.remove(manifestFileName(stem)).catch(failed);
+      await stage?.abandon().catch(failed);
+    }
+    throw error;
+  } finally {
+    await hold.end(left).catch(() => undefined);
+  }
+}
+
+/**
+ * Checks that the new backup is listed. The backup is complete by now, so a signal to stop, or a
+ * place that does not answer, is no error. @throws FileNotListedError
+ */
+async function verifyBackupListed(place: BackupStorage, stem: string, bytes: number): Promise<void> {
+  try {
+    if ((await place.stat(backupDataFileName(stem)))?.bytes !== bytes) throw new FileNotListedError(`somebody removed ${backupDataFileName(stem)} from ${place.name}`);
+    await waitUntilFilesListed(place, [manifestFileName(stem), backupDataFileName(stem)]);
+  } catch (error) {
+    if (error instanceof FileNotListedError) throw error;
+  }
+}
+
+async function write(
+  file: DiskFile,
+  seal: BackupEncryptor | undefined,
+  take: (write: (bytes: Uint8Array) => void, restart: () => void) => Promise<SnapshotInfo>,
+): Promise<SnapshotInfo & { readonly bytes: number; readonly sha256: string; readonly firstAt: number }> {
+  let bytes = 0;
+  let hash = createHash('sha256');
+  const out = (b: Uint8Array): void => {
+    file.write(b, bytes);
+    hash.update(b);
+    bytes += b.length;
+  };
+  let writer = seal?.writer(out);
+  /**
+   * When the first bytes of the snapshot arrived, by `performance.now()`. The member had created
+   * the snapshot by then.
+   */
+  let firstAt: number | undefined;
+  const taken = await take(
+    (b) => {
+      firstAt ??= performance.now();
+      if (writer === undefined) out(b);
+      else writer.write(b);
+    },
+    () => {
+      firstAt = undefined;
+      file.truncate(0);
+      bytes = 0;
+      hash = createHash('sha256');
+      writer = seal?.writer(out);
+    },
+  );
+  writer?.end();
+  return { ...taken, bytes, sha256: hash.digest('hex'), firstAt: firstAt ?? performance.now() };
+}
+
+/** Reads a whole file, and returns its size and SHA-256. */
+export async function hashBackupFile(
+  file: DiskFile,
+  progress?: (bytes: number) => void,
+): Promise<{ readonly bytes: number; readonly sha256: string }> {
+  const hash = createHash('sha256');
+  const piece = Buffer.allocUnsafe(readChunkBytes);
+  let bytes = 0;
+  for (;;) {
+    const n = file.read(piece, bytes);
+    if (n === 0) return { bytes, sha256: hash.digest('hex') };
+    hash.update(piece.subarray(0, n));
+    bytes += n;
+    progress?.(bytes);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+}

@@ -1,0 +1,205 @@
+/** Reads tables of keys and values, as written by spreadsheets and `-w csv`. */
+import { CommandError } from '../../commands/process/exit.ts';
+import { CsvRowReader } from './csv-rows.ts';
+import { quoteExcerpt, invalidInputError, isCommentLine, type InputLine } from './input-text.ts';
+import { tryDecodeBase64, type FileKeyValue, parseHexLeaseId, type PositionedKeyValue } from './records.ts';
+
+/**
+ * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A
+ * space after it is expected only if the title line has one.
+ */
+const separators = [', ', '; ', ',', ';', '\t'] as const;
+/** Usual titles of a table with two columns, such as `Setting,Value` or `config_key,config_value`. */
+const keyTitle =
+  /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre)$/i;
+const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde)$/i;
+/**
+ * This column occurs only in files from `-w csv`, in which `base64:` marks bytes that are not text.
+ */
+const ownTitle = 'modRevision';
+/** Cells before which `-w csv` and spreadsheets put an apostrophe, to mark them as text. */
+const apostropheEscapedPattern = /^'(?='|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
+
+export interface CsvLayout {
+  readonly separator: string;
+  /** The line number of the titles; 0 without them. */
+  readonly headLine: number;
+  readonly key: number;
+  readonly value: number;
+  /** Number of cells per line. More cells mean an unquoted separator in a value. */
+  readonly cells: number;
+  /** The column of leases, in a table from `-w csv`. */
+  readonly lease: number | undefined;
+  readonly isOwn: boolean;
+}
+
+/** The cells of a line that is a complete row; none otherwise. */
+function parseHeaderCells({ text }: InputLine, separator: string): string[] {
+  try {
+    return new CsvRowReader(separator).read(text.trimEnd(), '')?.map((title) => title.trim()) ?? [];
+  } catch (error) {
+    if (error instanceof CommandError) return [];
+    throw error;
+  }
+}
+
+/** A word before the value's title must begin the key's, too: `hostname,default value` may be a pair. */
+function areHeaders(key: string, value: string): boolean {
+  const [title, word = ''] = valueTitle.exec(value.toLowerCase()) ?? [];
+  return title !== undefined && keyTitle.test(key) && key.toLowerCase().startsWith(word.slice(0, -1));
+}
+
+/** Whether the first row of a table without known titles may be other titles. */
+function mayBeHeaders([key = '', value = '']: readonly string[]): boolean {
+  const [title, word] = valueTitle.exec(value) ?? [];
+  if (title !== undefined && !key.includes('/') && (word === undefined || keyTitle.test(key))) return true;
+  return /^([Kk]ey|KEY|Name|Setting|Parameter|Property|Variable)$/.test(key);
+}
+
+/** Whether a line has the column titles `key` and `value`. */
+export const isCsvHeaderLine = (line: InputLine): boolean => layoutFromHeader(line) !== undefined;
+
+/** The layout of a table by its titles, which must include `key` and `value`. */
+function layoutFromHeader(line: InputLine): CsvLayout | undefined {
+  for (const separator of separators) {
+    const titles = parseHeaderCells(line, separator);
+    const small = titles.map((title) => title.toLowerCase());
+    const [key, value] = [small.indexOf('key'), small.indexOf('value')];
+    if (key < 0 || value < 0) continue;
+    const isOwn = titles.includes(ownTitle);
+    const lease = isOwn && titles.includes('lease') ? titles.indexOf('lease') : undefined;
+    return { separator, headLine: line.number, key, value, cells: titles.length, lease, isOwn };
+  }
+  return undefined;
+}
+
+/** Whether a line could be a pair, unlike text above the titles. */
+const isKeyValueLine = (line: InputLine): boolean =>
+  separators.some((separator) => {
+    const cells = parseHeaderCells(line, separator);
+    return cells.length === 2 && cells.every((cell) => cell !== '');
+  });
+
+/**
+ * Recognises the layout of a table by its first lines. A table with two columns needs no titles.
+ * @throws CommandError
+ */
+export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvLayout {
+  // Some spreadsheets write this line to name the separator.
+  const named = /^sep=(.)$/i.exec(lines[0]?.text.trimEnd() ?? '')?.[1];
+  const rows = named === undefined ? lines : lines.slice(1);
+  const candidates = named === undefined ? separators : [named];
+  const twoColumns = (separator: string, headLine: number): CsvLayout => {
+    return { separator, headLine, key: 0, value: 1, cells: 2, lease: undefined, isOwn: false };
+  };
+  for (const line of rows) {
+    const shape = layoutFromHeader(line);
+    if (shape !== undefined) return shape;
+    for (const separator of candidates) {
+      const [key = '', value = '', ...more] = parseHeaderCells(line, separator);
+      if (more.length === 0 && areHeaders(key, value)) return twoColumns(separator, line.number);
+    }
+    if (isKeyValueLine(line)) break;
+  }
+  const [first = { text: '', number: 1, at: 0 }] = rows;
+  const [separator, another] = candidates.filter((candidate) => parseHeaderCells(first, candidate).length === 2);
+  if (separator === undefined || another !== undefined || mayBeHeaders(parseHeaderCells(first, separator)))
+    throw invalidInputError(`${name}:${first.number}: which columns are meant? Name them in the first line: key,value`);
+  return twoColumns(separator, first.number - 1);
+}
+
+function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Array {
+  if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(apostropheEscapedPattern, ''), 'utf8');
+  if (!isOwn) throw invalidInputError(`${where}: is ${quoteExcerpt(cell)} text, or bytes? Put an apostrophe before text`);
+  const bytes = tryDecodeBase64(cell.slice('base64:'.length));
+  if (bytes === undefined) throw invalidInputError(`${where}: ${quoteExcerpt(cell)} is not valid base64`);
+  return bytes;
+}
+
+interface Row extends InputLine {
+  readonly cells: readonly string[];
+}
+
+/**
+ * Whether the first line of a row is a comment that cannot be a pair.
+ * @throws CommandError for a comment or a heading that could be one
+ */
+function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
+  const isMarked = isCommentLine(line.text) || /^\s*\/\*\s/.test(line.text);
+  // `-w csv` writes keys that begin with # like any other, and no comments.
+  if (shape.isOwn) return isMarked && !/^(#|\/\/)\S/.test(line.text) && parseHeaderCells(line, shape.separator).length !== shape.cells;
+  if (!isMarked && !/^\p{Lu}/u.test(line.text)) return false;
+  const cells = parseHeaderCells(line, shape.separator);
+  const [key, value] = [cells[shape.key], cells[shape.value]];
+  if (isMarked) {
+    const isPair = key !== undefined && value !== undefined && cells.slice(shape.cells).every((cell) => cell === '');
+    // Without cells, the row continues in the next line.
+    if (!isPair && cells.length > 0) return true;
+  } else if (key === undefined || key !== cells.join('') || !key.includes(' ') || key.includes('/')) return false;
+  const what = isMarked ? 'comment' : 'heading';
+  throw invalidInputError(`${name}:${line.number}: is this a ${what} or a key? Remove the line, or put the key in double quotes`);
+}
+
+/**
+ * The rows below the titles, without comments and empty ones. `text` is the first line of a row.
+ * @throws CommandError
+ */
+async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<Row, void> {
+  const reader = new CsvRowReader(shape.separator);
+  let first: InputLine | undefined;
+  for await (const line of lines) {
+    // A byte order mark before a row comes from joined files.
+    const text = first === undefined && !shape.isOwn ? line.text.replace(/^\ufeff/, '') : line.text;
+    if (first === undefined && (line.number <= shape.headLine || text.trim() === '' || isSkipped({ ...line, text }, name, shape))) continue;
+    first ??= line;
+    const cells = reader.read(text, `${name}:${first.number}`);
+    if (cells === undefined) continue;
+    // Spreadsheets often leave empty rows at the end.
+    if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
+    first = undefined;
+  }
+  if (first !== undefined) throw invalidInputError(`${name}:${first.number}: the quote of a cell is not closed`);
+}
+
+/** @throws CommandError */
+function parseRow(cells: readonly string[], shape: CsvLayout, where: string): FileKeyValue {
+  const [key, value] = [cells[shape.key], cells[shape.value]];
+  if (key === undefined || value === undefined) throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`);
+  if (cells.slice(shape.cells).some((cell) => cell !== ''))
+    throw invalidInputError(
+      `${where}: ${cells.length} cells where ${shape.cells} are expected: put a value with ${JSON.stringify(shape.separator)} in it in quotes`,
+    );
+  if (key === '') throw invalidInputError(`${where}: no key`);
+  const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
+  return {
+    key: decodeCell(key, shape, where),
+    value: decodeCell(value, shape, where),
+    lease: lease === '' ? 0n : parseHexLeaseId(lease, where),
+    ttlSeconds: undefined,
+  };
+}
+
+/** The pairs of a table. @throws CommandError */
+export async function* readCsvKeyValues(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<PositionedKeyValue, void> {
+  // Column titles between rows come from joined files, or from a heading that was taken for a row.
+  // As the first or the last row, they can only be data.
+  let titles: Row | undefined;
+  let isFirst = true;
+  const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({ entry: parseRow(cells, shape, `${name}:${line}`), at, line });
+  for await (const row of readRows(lines, name, shape)) {
+    if (titles !== undefined)
+      throw invalidInputError(
+        `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; make a key of this name the last row`,
+      );
+    if (!isFirst && looksLikeHeader(row.cells, shape)) titles = row;
+    else yield placed(row);
+    isFirst = false;
+  }
+  if (titles !== undefined) yield placed(titles);
+}
+
+function looksLikeHeader(cells: readonly string[], shape: CsvLayout): boolean {
+  if (shape.isOwn) return cells.includes(ownTitle) && cells[shape.value] === 'value';
+  const [key = '', value = ''] = [cells[shape.key], cells[shape.value]];
+  return /^\s*(key|name|setting|parameter|property|variable)\s*$/i.test(key) && /^\s*value\s*$/i.test(value);
+}

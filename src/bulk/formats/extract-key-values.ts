@@ -1,0 +1,171 @@
+/**
+ * Finds the pairs in a JSON or YAML text, in all common formats: `export`, maps, output of etcdctl
+ * and Consul, ConfigMaps.
+ */
+import { isUtf8 } from 'node:buffer';
+import { editDistance } from '../../base/text/edit-distance.ts';
+import type { CommandError } from '../../commands/process/exit.ts';
+import { quoteExcerpt, invalidInputError } from './input-text.ts';
+import { tryDecodeBase64, type FileKeyValue, parseKeyValueRecord, hasLoneSurrogate, keyValueFieldNames, keyValueFromStrings } from './records.ts';
+import { type DocumentField, DocumentMap, isDocumentList, type DocumentTree } from './document-tree.ts';
+
+export interface KeyValueWithLine {
+  readonly entry: FileKeyValue;
+  readonly line: number;
+}
+
+const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ line, entry });
+
+/** A pair from a map like `{"config/a": "1"}`. @throws CommandError for a nested map */
+function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
+  const where = `${file}:${line}`;
+  if (name === '') throw invalidInputError(`${where}: no key`);
+  if (value === null) throw invalidInputError(`${where}: the value of ${quoteExcerpt(name)} is null: write "" for an empty one`);
+  if (typeof value !== 'string' && !(value instanceof Uint8Array))
+    throw invalidInputError(
+      `${where}: the value of ${quoteExcerpt(name)} is no text: in a map each key stands with its whole name and has one value`,
+    );
+  if (hasLoneSurrogate(name) || (typeof value === 'string' && hasLoneSurrogate(value)))
+    throw invalidInputError(`${where}: a \\u escape is half a character: write such bytes as key_base64 or value_base64 of a pair`);
+  return withLine(line, keyValueFromStrings(name, value));
+}
+
+/**
+ * Whether a name is almost that of a pair's field: a pair with a misspelt field must not be taken
+ * for a map of keys.
+ */
+const isMisspelt = (name: string): boolean => {
+  const small = name.toLowerCase();
+  const isNear = (word: string, edits: number): boolean => small.length <= word.length + edits && editDistance(small, word) <= edits;
+  return keyValueFieldNames.has(small) || isNear('key', 1) || isNear('value', 2) || small.endsWith('base64');
+};
+
+/**
+ * Whether an object is a single pair rather than a map of keys. A map may contain keys with the
+ * names of a pair's fields, such as `version`, or one of `key` and `value`.
+ * @param alone  the file contains nothing else; among others, an object with such a field is always
+ * a pair
+ * @throws CommandError when both are possible
+ */
+function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean {
+  const { names, line } = o;
+  const own = names.filter((name) => /^(key|value)(_base64)?$/i.test(name));
+  // In an export, `version` always comes with a revision. Alone, it is a key.
+  const others = names.filter((name) => !keyValueFieldNames.has(name) || (name === 'version' && !o.has('mod_revision')));
+  if (own.length === 0) return false;
+  if (!alone || others.length === 0 || others.some((name) => name !== 'version' && isMisspelt(name))) return true;
+  const [other = ''] = others;
+  if (own.length === 1 || others.length > 1) return false;
+  throw invalidInputError(
+    `${file}:${line}: one pair with the unknown field ${quoteExcerpt(other)}, or ${names.length} keys? Leave the field out of a pair; write keys of these names as a list: [{"key": ${quoteExcerpt(other)}, "value": "…"}, …]`,
+  );
+}
+
+/**
+ * The pairs in the output of `etcdctl get -w json`; undefined for anything else.
+ * @throws CommandError
+ */
+function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
+  const kvs = o.get('kvs');
+  if (!o.has('header') || !(isDocumentList(kvs) || (kvs === undefined && o.names.every((name) => /^(header|count|more)$/.test(name)))))
+    return undefined;
+  // Refuse incomplete output: `apply --prune` would delete the missing keys.
+  if (o.get('more') === 'true')
+    throw invalidInputError(
+      `${file}:${o.line}: this dump has only the first keys: print it without --limit, or remove "more":true to take these alone`,
+    );
+  const found = (kvs ?? []).filter((kv) => kv instanceof DocumentMap);
+  if (found.length < (kvs ?? []).length) throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`);
+  if (found.length > 0 && !found.some((kv) => kv.has('value')))
+    throw invalidInputError(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
+  const refused = (line: number): CommandError =>
+    invalidInputError(`${file}:${line}: keys and values are awaited in base64, as \`get -w json\` prints them without --utf8: use \`export\``);
+  const pairs = found.map((kv) => {
+    const key = paddedBytes(kv.get('key'));
+    // Empty values are omitted in this format.
+    const value = paddedBytes(kv.get('value') ?? '');
+    if (key === undefined || value === undefined) throw refused(kv.line);
+    const lease = kv.get('lease') ?? '0';
+    if (typeof lease !== 'string' || !/^(-?\d{1,20}|0x[0-9a-f]{1,16})$/i.test(lease))
+      throw invalidInputError(`${file}:${kv.line}: lease is not an integer; some JSON tools round large numbers`);
+    if (key.length === 0) throw invalidInputError(`${file}:${kv.line}: no key`);
+    return withLine(kv.line, { key, value, lease: BigInt(lease), ttlSeconds: undefined });
+  });
+  // Texts like `app/port` and `8080` are valid base64, too, but the decoded bytes are not text.
+  const [first] = pairs;
+  if (first !== undefined && !pairs.some(({ entry }) => isUtf8(entry.key))) throw refused(first.line);
+  return pairs;
+}
+
+const paddedBytes = (text: DocumentTree | undefined): Uint8Array | undefined =>
+  typeof text === 'string' && text.length % 4 === 0 ? tryDecodeBase64(text) : undefined;
+
+/**
+ * A pair from `consul kv export` or Consul's HTTP API; undefined for anything else. Its flags are
+ * ignored, since etcd has none.
+ */
+function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | undefined {
+  const [key, value] = o.has('Flags') ? [o.get('Key'), o.get('Value')] : o.has('flags') ? [o.get('key'), o.get('value')] : [];
+  if (typeof key !== 'string') return undefined;
+  const bytes = tryDecodeBase64(value ?? '');
+  if (key === '' || bytes === undefined) throw invalidInputError(`${file}:${o.line}: no key, or a value that is no base64`);
+  return withLine(o.line, keyValueFromStrings(key, bytes));
+}
+
+/**
+ * The data of a ConfigMap, a Secret, or a list of them; undefined for anything else.
+ * @throws CommandError
+ */
+function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
+  const [kind, items] = [o.get('kind'), o.get('items')];
+  if (typeof kind !== 'string' || !o.has('apiVersion') || !(o.has('metadata') || o.has('data') || isDocumentList(items))) return undefined;
+  if (!isDocumentList(items)) return objectData(o, kind, file);
+  return items.flatMap((item) => {
+    if (!(item instanceof DocumentMap)) throw invalidInputError(`${file}:${o.line}: an item of this ${kind} is not an object`);
+    // In a list from the API, such as a ConfigMapList, the items do not name their kind.
+    return parseKubernetesObjects(item, file) ?? objectData(item, String(item.get('kind') ?? (kind.replace(/List$/, '') || kind)), file);
+  });
+}
+
+/** The data of a ConfigMap or a Secret. @throws CommandError */
+function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLine[] {
+  const where = `${file}:${o.line}`;
+  if (kind !== 'ConfigMap' && kind !== 'Secret')
+    throw invalidInputError(`${where}: a ${kind} has no keys and values; a ConfigMap or a Secret has`);
+  if (o.has('sops')) throw invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`);
+  const fieldsOf = (name: string): DocumentField[] => {
+    const fields = o.get(name) ?? null;
+    if (fields === null) return [];
+    if (!(fields instanceof DocumentMap)) throw invalidInputError(`${where}: ${name} is no map`);
+    return fields.all;
+  };
+  const isSecret = kind === 'Secret';
+  const coded = fieldsOf(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
+    const bytes = tryDecodeBase64(value ?? '');
+    if (bytes === undefined) throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is no base64`);
+    return withLine(line, keyValueFromStrings(name, bytes));
+  });
+  return [...coded, ...fieldsOf(isSecret ? 'stringData' : 'data').map((field) => parseMapKeyValue(field, file))];
+}
+
+function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValueWithLine {
+  if (!(tree instanceof DocumentMap)) throw invalidInputError(`${file}:${line}: not a pair of key and value`);
+  return parseConsulKeyValue(tree, file) ?? withLine(tree.line, parseKeyValueRecord(tree, `${file}:${tree.line}`));
+}
+
+/**
+ * All pairs of a text, in order.
+ * @param alone  the file contains nothing else
+ * @throws CommandError
+ */
+export function extractKeyValuesFromTree(tree: DocumentTree, file: string, { alone, line = 1 }: { readonly alone: boolean; readonly line?: number }): KeyValueWithLine[] {
+  if (isDocumentList(tree))
+    return tree.flatMap((item) => (item instanceof DocumentMap ? parseKubernetesObjects(item, file) : undefined) ?? parseKeyValue(item, file, line));
+  if (!(tree instanceof DocumentMap))
+    throw invalidInputError(`${file}:${line}: expected a list of key-value pairs, a map, NAME=value lines or CSV with the titles key,value`);
+  const keys = tree.get('keys');
+  if (isDocumentList(keys)) return keys.map((item) => parseKeyValue(item, file, line));
+  const known = parseEtcdctlOutput(tree, file) ?? parseKubernetesObjects(tree, file);
+  if (known !== undefined) return known;
+  return isKeyValueRecord(tree, file, alone) ? [parseKeyValue(tree, file, line)] : tree.all.map((field) => parseMapKeyValue(field, file));
+}

@@ -1,0 +1,167 @@
+/**
+ * Reads text files from other programs: removes byte order marks, and converts UTF-16 and other
+ * line ends.
+ */
+import { isUtf8 } from 'node:buffer';
+import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { findInvalidUtf8Line, detectUtf16Bom } from '../../base/text/file-text.ts';
+import { CommandError, ExitCode } from '../../commands/process/exit.ts';
+import { openAnonymousTempFile } from '../../host/disk/anonymous-file.ts';
+import { splitByteLines } from '../../base/text/lines.ts';
+
+export const invalidInputError = (text: string): CommandError => new CommandError(ExitCode.InvalidInput, text);
+
+/**
+ * Longest text that is parsed in one piece, in bytes: a line, a quoted value, or a JSON file with
+ * several lines per object. JSON takes about ten times its size in memory.
+ */
+export const inputTextBytesMax = 256 * 1024 * 1024;
+/** The same for YAML, which takes about thirty times its size. */
+export const yamlBytesMax = 32 * 1024 * 1024;
+/** Characters of the input that a message quotes. */
+const excerptChars = 100;
+
+/** The beginning of a text, in quotes, for a message. */
+export const quoteExcerpt = (text: string): string => JSON.stringify(text.length > excerptChars ? `${text.slice(0, excerptChars)}…` : text);
+
+/** Whether a whole line is a comment. */
+export const isCommentLine = (line: string): boolean => /^\s*(#|\/\/)/.test(line);
+
+const chunkBytes = 64 * 1024;
+
+function* readChunks(fd: number): Generator<Uint8Array, void> {
+  for (;;) {
+    const chunk = Buffer.allocUnsafe(chunkBytes);
+    let n: number;
+    try {
+      n = readSync(fd, chunk, 0, chunk.length, null);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'EAGAIN') continue;
+      if ((error as NodeJS.ErrnoException).code === 'EOF') return;
+      throw error;
+    }
+    if (n === 0) return;
+    yield chunk.subarray(0, n);
+  }
+}
+
+/** A pipe can be read only once, so copy its content to a temporary file. */
+function spoolToTempFile(chunks: Iterable<Uint8Array>): number {
+  const fd = openAnonymousTempFile();
+  try {
+    for (const chunk of chunks) for (let at = 0; at < chunk.length;) at += writeSync(fd, chunk, at, chunk.length - at);
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+  return fd;
+}
+
+/** The encoding of a file that looks like UTF-16, as PowerShell's `>` writes. */
+function detectUtf16(head: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+  if (head.length < 2) return undefined;
+  const [a = 0, b = 0] = head;
+  return detectUtf16Bom(head) ?? (a !== 0 && b === 0 ? 'utf-16le' : a === 0 && b !== 0 ? 'utf-16be' : undefined);
+}
+
+/** Whether lines end with a carriage return alone, as in old Mac programs. */
+function hasOldLineEnds(head: Uint8Array): boolean {
+  const first = head.indexOf(13);
+  // At the end of the piece, a carriage return may still be followed by a newline.
+  return first >= 0 && !head.includes(10) && (first < head.length - 1 || head.length < chunkBytes);
+}
+
+function* normalizeNewlines(chunks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+  for (const chunk of chunks) yield chunk.map((byte) => (byte === 13 ? 10 : byte));
+}
+
+/** The content of a file from its beginning, whatever the descriptor's position. */
+function* readFromStart(fd: number): Generator<Uint8Array, void> {
+  for (let at = 0; ;) {
+    const chunk = Buffer.allocUnsafe(chunkBytes);
+    const n = readSync(fd, chunk, 0, chunk.length, at);
+    if (n === 0) return;
+    at += n;
+    yield chunk.subarray(0, n);
+  }
+}
+
+function* asUtf8(fd: number, encoding: string): Generator<Uint8Array, void> {
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  for (const chunk of readFromStart(fd)) yield Buffer.from(decoder.decode(chunk, { stream: true }), 'utf8');
+  yield Buffer.from(decoder.decode(), 'utf8');
+}
+
+/**
+ * @param name  a file, or `-` for standard input. The descriptor always returns UTF-8 with newlines
+ */
+export function openInputAsUtf8(name: string): number {
+  let fd = name === '-' ? spoolToTempFile(readChunks(0)) : openSync(name, 'r');
+  if (name !== '-' && !fstatSync(fd).isFile()) {
+    const source = fd;
+    try {
+      fd = spoolToTempFile(readChunks(source));
+    } finally {
+      closeSync(source);
+    }
+  }
+  const [head = new Uint8Array()] = readFromStart(fd);
+  if (/^(fffe0000|0000feff)/.test(Buffer.from(head.subarray(0, 4)).toString('hex'))) {
+    closeSync(fd);
+    throw invalidInputError(`${name}:1: the file is UTF-32: save it as UTF-8`);
+  }
+  const wide = detectUtf16(head);
+  if (wide === undefined && !hasOldLineEnds(head)) return fd;
+  try {
+    return spoolToTempFile(wide === undefined ? normalizeNewlines(readFromStart(fd)) : asUtf8(fd, wide));
+  } catch (error) {
+    if (error instanceof TypeError && wide !== undefined)
+      throw invalidInputError(`${name}: looks like ${wide.toUpperCase()}, but is not: save it as UTF-8`);
+    throw error;
+  } finally {
+    closeSync(fd);
+  }
+}
+
+export interface InputLine {
+  readonly text: string;
+  readonly number: number;
+  readonly at: number;
+}
+
+/**
+ * The lines without line ends; empty ones only with `wanted`.
+ * @throws CommandError for invalid UTF-8, and for a line above the limit
+ */
+export async function* readInputLines(fd: number, name: string, wanted?: 'blank too'): AsyncGenerator<InputLine, void> {
+  let number = 0;
+  let at = 0;
+  const limited = function* (): Generator<Uint8Array, void> {
+    let read = 0;
+    for (const chunk of readFromStart(fd)) {
+      // All complete lines were consumed, so the bytes since `at` belong to one line.
+      if (read - at > inputTextBytesMax)
+        throw invalidInputError(`${name}:${number + 1}: the line has more than ${inputTextBytesMax} bytes: use JSON lines`);
+      read += chunk.length;
+      yield chunk;
+    }
+  };
+  for await (const bytes of splitByteLines(limited())) {
+    at += bytes.length + 1;
+    number++;
+    if (!isUtf8(bytes)) throw invalidUtf8Error(`${name}:${number}`);
+    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
+    if (wanted !== undefined || text.trim() !== '') yield { text: number === 1 ? text.replace(/^\ufeff/, '') : text, number, at };
+  }
+}
+
+const invalidUtf8Error = (where: string): CommandError =>
+  invalidInputError(`${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`);
+
+/** @throws CommandError with `advice` when the file is longer than `bytesMax`; for invalid UTF-8 */
+export function readInputText(fd: number, name: string, { bytesMax, advice }: { readonly bytesMax: number; readonly advice: string }): string {
+  if (fstatSync(fd).size > bytesMax) throw invalidInputError(`${name}: more than ${bytesMax} bytes: ${advice}`);
+  const bytes = Buffer.concat([...readFromStart(fd)]);
+  if (!isUtf8(bytes)) throw invalidUtf8Error(`${name}:${findInvalidUtf8Line(bytes)}`);
+  return bytes.toString('utf8').replace(/^\ufeff/, '');
+}

@@ -1,0 +1,110 @@
+/** Parses the pairs of an exported or handwritten file. */
+import { exportFormatVersion } from '../export-records.ts';
+import { quoteExcerpt, invalidInputError } from './input-text.ts';
+import type { DocumentMap, DocumentTree } from './document-tree.ts';
+
+/** A pair in a file. */
+export interface FileKeyValue {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** 0n for none. */
+  readonly lease: bigint;
+  /**
+   * The TTL with which the lease was granted; 0 when it had already ended, undefined when the file
+   * does not tell.
+   */
+  readonly ttlSeconds: number | undefined;
+}
+
+export interface PositionedKeyValue {
+  readonly entry: FileKeyValue;
+  /** The position in the file after this pair, in bytes. */
+  readonly at: number;
+  readonly line: number;
+}
+
+export const keyValueFromStrings = (key: string, value: string | Uint8Array): FileKeyValue => ({
+  key: Buffer.from(key, 'utf8'),
+  value: typeof value === 'string' ? Buffer.from(value, 'utf8') : value,
+  lease: 0n,
+  ttlSeconds: 0,
+});
+
+/** Decodes base64; undefined for anything else. */
+export function tryDecodeBase64(text: DocumentTree | undefined): Uint8Array | undefined {
+  if (typeof text !== 'string') return undefined;
+  const bytes = Buffer.from(text, 'base64');
+  // Node ignores invalid characters, so check that encoding the result gives the same text.
+  const unpadded = (base64: string): string => base64.replace(/={1,2}$/, '');
+  return unpadded(bytes.toString('base64')) === unpadded(text.replace(/\s/g, '')) ? bytes : undefined;
+}
+
+/** Whether a text has an unpaired surrogate, which UTF-8 cannot encode. */
+export const hasLoneSurrogate = (text: string): boolean => /[\ud800-\udfff]/u.test(text);
+
+/** Parses a lease ID in hexadecimal. @throws CommandError */
+export function parseHexLeaseId(text: DocumentTree, where: string): bigint {
+  if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text)) throw invalidInputError(`${where}: lease is not a hexadecimal ID`);
+  return BigInt(`0x${text}`);
+}
+
+/** Undefined when the object has no such field. @throws CommandError */
+function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Array | undefined {
+  const text = o.get(name);
+  const coded = o.get(`${name}_base64`);
+  if (text !== undefined && coded !== undefined) throw invalidInputError(`${where}: both ${name} and ${name}_base64`);
+  if (text instanceof Uint8Array) return text;
+  if (typeof text === 'string') {
+    if (hasLoneSurrogate(text)) throw invalidInputError(`${where}: ${name} has half a character: write its bytes as ${name}_base64`);
+    return Buffer.from(text, 'utf8');
+  }
+  if (text === null) throw invalidInputError(`${where}: ${name} is null: write "" for an empty one, "null" for the word`);
+  if (text !== undefined) throw invalidInputError(`${where}: ${name} is no text`);
+  if (coded === undefined) return undefined;
+  const decoded = tryDecodeBase64(coded);
+  if (decoded === undefined) throw invalidInputError(`${where}: ${name}_base64 is no base64`);
+  return decoded;
+}
+
+/** The known fields of a pair. */
+export const keyValueFieldNames: ReadonlySet<string> = new Set([
+  ...['key', 'key_base64', 'value', 'value_base64', 'create_revision', 'mod_revision', 'version', 'lease', 'ttl'],
+]);
+
+/**
+ * @throws CommandError for an unknown field, such as a misspelt `value`, and for lines of
+ * `get -w jsonl`, whose keys are base64
+ */
+function checkFields({ names }: DocumentMap, where: string): void {
+  if (names[0] === 'key' && names[1] === 'create_revision')
+    throw invalidInputError(`${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``);
+  const other = names.find((name) => !keyValueFieldNames.has(name));
+  if (other !== undefined)
+    throw invalidInputError(`${where}: unknown field ${quoteExcerpt(other)}: a pair has key and value, or key_base64 and value_base64`);
+}
+
+/** @param where  the position for messages. @throws CommandError */
+export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue {
+  checkFields(o, where);
+  const key = parseBytesField(o, 'key', where);
+  if (key === undefined || key.length === 0) throw invalidInputError(`${where}: no key`);
+  const named = o.get('lease');
+  const lease = named === undefined ? undefined : parseHexLeaseId(named, where);
+  const ttl = Number(o.get('ttl') ?? 0);
+  if (!Number.isSafeInteger(ttl) || ttl < 0) throw invalidInputError(`${where}: ttl is no number of seconds`);
+  if (ttl > 0 && lease === undefined)
+    throw invalidInputError(`${where}: a ttl belongs to a lease: add a "lease" such as "1"; keys with the same one go together`);
+  const value = parseBytesField(o, 'value', where);
+  if (value === undefined) throw invalidInputError(`${where}: no value: write "" for an empty one`);
+  return { key, value, lease: lease ?? 0n, ttlSeconds: ttl };
+}
+
+/** Whether the object is the head of an export. */
+export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o.get('export'))) && o.has('revision');
+
+/** The exported prefix. @throws CommandError for a file from a later version */
+export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array {
+  if (head.get('export') !== String(exportFormatVersion))
+    throw invalidInputError(`${where}: made by another version: export ${String(head.get('export'))}`);
+  return parseBytesField(head, 'prefix', where) ?? new Uint8Array(0);
+}

@@ -1,0 +1,136 @@
+/**
+ * A YAML parser that keeps line numbers, and every value as it was written: 0012, 1.10 and True are
+ * texts here.
+ */
+import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments, type Scalar } from 'yaml';
+import { quoteExcerpt, invalidInputError, inputTextBytesMax } from './input-text.ts';
+import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
+
+/** What a value counts towards the size of a text with its aliases expanded, besides its content. */
+const valueBytes = 64;
+/**
+ * Unquoted names that YAML reads as data, but people write as comments or in quotes of a word
+ * processor.
+ */
+const notAName = /^(\/\/|\/\*|;|[“„‘])/;
+/** The same for any unquoted text inside brackets, where the file is probably meant as JSON. */
+const notInBrackets = /(^|\s)(\/\/|\/\*)|^[“„‘]/;
+/** Tags of values that become text or bytes here. */
+const plainTags = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|binary|map|seq))$/;
+
+class YamlReader {
+  readonly #lines: LineCounter;
+  readonly #file: string;
+  readonly #line: number;
+  /** The values of the anchors so far. Aliases share them, so each costs constant time. */
+  readonly #anchors = new Map<string, { readonly tree: DocumentTree; readonly bytes: number }>();
+  /** The size of all values so far, and the part of it that aliases added. */
+  #bytes = 0;
+  #aliasBytes = 0;
+
+  constructor(lines: LineCounter, file: string, line: number) {
+    this.#lines = lines;
+    this.#file = file;
+    this.#line = line;
+  }
+
+  document(contents: unknown): DocumentTree {
+    this.#anchors.clear();
+    return this.#tree(contents, 0, false);
+  }
+
+  #lineOf(node: unknown): number {
+    return this.#line - 1 + this.#lines.linePos((node as { range?: [number] } | null)?.range?.[0] ?? 0).line;
+  }
+
+  /** Refuse unknown tags such as `!secret`: the value is then not the text itself. */
+  #checkTag(node: unknown): void {
+    const { tag } = node as { readonly tag?: string };
+    if (tag === undefined || plainTags.test(tag)) return;
+    const short = tag.replace('tag:yaml.org,2002:', '!!');
+    throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the tag ${short} is not understood: write the value that it stands for`);
+  }
+
+  #tree(node: unknown, depth: number, inBrackets: boolean): DocumentTree {
+    if (node === null || node === undefined) return null;
+    if (isAlias(node)) return this.#resolved(node);
+    if (depth > documentDepthMax) throw invalidInputError(`${this.#file}:${this.#lineOf(node)}: the YAML nests too deep`);
+    this.#checkTag(node);
+    const before = this.#bytes;
+    this.#bytes += valueBytes;
+    const tree = isScalar(node) ? this.#scalar(node, inBrackets) : this.#collection(node, depth + 1);
+    const { anchor } = node as { readonly anchor?: string };
+    if (anchor !== undefined) this.#anchors.set(anchor, { tree, bytes: this.#bytes - before });
+    return tree;
+  }
+
+  #scalar(node: Scalar, inBrackets: boolean): DocumentTree {
+    if (inBrackets) this.#checkUnquoted(node, notInBrackets);
+    const value = node.value instanceof Uint8Array ? node.value : String(node.value);
+    this.#bytes += value.length;
+    const isNull = node.type === 'PLAIN' && node.tag === undefined && /^(|~|null|Null|NULL)$/.test(node.source ?? '');
+    return isNull || node.tag?.endsWith(':null') === true ? null : value;
+  }
+
+  #checkUnquoted(node: Scalar, refused: RegExp): void {
+    if (node.type !== 'PLAIN' || !refused.test(node.source ?? '')) return;
+    throw invalidInputError(
+      `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} would be data in YAML: begin a comment with #, and put data in straight quotes`,
+    );
+  }
+
+  #collection(node: unknown, depth: number): DocumentTree {
+    if (isSeq(node)) return node.items.map((item) => this.#tree(item, depth, node.flow === true));
+    if (!isMap(node)) return null;
+    const fields = new DocumentMap(this.#lineOf(node));
+    const inBrackets = node.flow === true;
+    for (const { key, value } of node.items) {
+      const name = this.#name(key, depth, inBrackets);
+      fields.add({ name, value: this.#tree(value, depth, inBrackets), line: this.#lineOf(key) }, this.#file);
+    }
+    return fields;
+  }
+
+  #name(key: unknown, depth: number, inBrackets: boolean): string {
+    const tree = this.#tree(key, depth, inBrackets);
+    if (isScalar(key)) {
+      this.#checkUnquoted(key, notAName);
+      if (key.type === 'PLAIN' && key.source?.startsWith('\ufeff') === true)
+        throw invalidInputError(`${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`);
+      return String(key.value);
+    }
+    if (typeof tree !== 'string') throw invalidInputError(`${this.#file}:${this.#lineOf(key)}: a name must be text`);
+    return tree;
+  }
+
+  #resolved(alias: Alias): DocumentTree {
+    const where = (): string => `${this.#file}:${this.#lineOf(alias)}`;
+    const anchor = this.#anchors.get(alias.source);
+    if (anchor === undefined) throw invalidInputError(`${where()}: nothing is called &${alias.source}`);
+    this.#bytes += anchor.bytes;
+    this.#aliasBytes += anchor.bytes;
+    if (this.#aliasBytes > inputTextBytesMax) throw invalidInputError(`${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`);
+    return anchor.tree;
+  }
+}
+
+/**
+ * All documents of the text.
+ * @param line  the line number at which the text begins.
+ * @throws CommandError
+ */
+export function parseYamlTrees(text: string, file: string, line = 1): DocumentTree[] {
+  const lines = new LineCounter();
+  // `DocumentMap` refuses repeated names; the parser would compare each name with all previous ones.
+  const docs = parseAllDocuments(text, { schema: 'failsafe', lineCounter: lines, uniqueKeys: false, prettyErrors: false });
+  const reader = new YamlReader(lines, file, line);
+  return [...docs].map((doc) => {
+    const [wrong] = doc.errors;
+    if (wrong !== undefined) {
+      const at = line - 1 + lines.linePos(wrong.pos[0]).line;
+      const [what = ''] = wrong.code === 'RESOURCE_EXHAUSTION' ? ['it nests too deep'] : wrong.message.split('\n');
+      throw invalidInputError(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
+    }
+    return reader.document(doc.contents);
+  });
+}

@@ -1,0 +1,144 @@
+/**
+ * Writes the changes of a plan. Each is written only if its keys are unchanged since the plan was
+ * made, so that nobody else's write is overwritten, and a transaction whose answer was lost can be
+ * sent again.
+ */
+import type { RequestOp, ResponseHeader } from '../api/gen/etcdserverpb.ts';
+import { KV } from '../api/gen/methods.ts';
+import type { KeyValue } from '../api/gen/mvccpb.ts';
+import type { MessageInit } from '../api/proto-io.ts';
+import { Code } from '../api/status.ts';
+import { emptyBytes, equalBytes } from '../base/bytes.ts';
+import { compare } from '../client/client.ts';
+import type { PlannedChange } from './planned-change.ts';
+import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findRpcErrorCause } from './txn-splitter.ts';
+
+/** Pause before a transaction is sent again, ms. */
+const retryDelayMs = 100;
+
+/** Whether a key already is what the operation would make it. */
+export function isOpAlreadyApplied({ requestPut: put, requestDeleteRange }: MessageInit<RequestOp>, now: KeyValue | undefined): boolean {
+  if (put === undefined) return requestDeleteRange !== undefined && now === undefined;
+  if (now === undefined || !equalBytes(now.value, put.value ?? new Uint8Array(0))) return false;
+  return put.ignoreLease === true || now.lease === (put.lease ?? 0n);
+}
+
+export const requestOpKey = ({ requestPut, requestDeleteRange }: MessageInit<RequestOp>): Uint8Array =>
+  requestPut?.key ?? requestDeleteRange?.key ?? emptyBytes;
+
+const hasLease = ({ requestPut: put }: MessageInit<RequestOp>): boolean => (put?.lease ?? 0n) !== 0n;
+
+export class GuardedChangeWriter {
+  readonly #caller: RpcCaller;
+  readonly #splitter = new TxnSplitter();
+  readonly done: Partial<Record<PlannedChange['sign'], number>> = {};
+  /**
+   * Changes that were skipped, because somebody else changed their keys after the plan was made.
+   */
+  readonly lost: PlannedChange[] = [];
+  /** Changes that were skipped, because their lease also has keys that the user may not write. */
+  readonly foreign: PlannedChange[] = [];
+  /** The server's error for the last one of these. */
+  refusal: Error | undefined;
+  /**
+   * The number of changes in the last transaction if it got no answer: they may be written or not.
+   */
+  unanswered = 0;
+  /** The header of the newest answer. */
+  header: ResponseHeader | undefined;
+
+  constructor(caller: RpcCaller) {
+    this.#caller = caller;
+  }
+
+  /** Writes the changes of one batch. */
+  write(batch: readonly PlannedChange[]): Promise<void> {
+    return this.#splitter.each(batch, (some) => this.#writeSome(some));
+  }
+
+  async #writeSome(changes: readonly PlannedChange[]): Promise<void> {
+    const [first] = changes;
+    let written: boolean;
+    try {
+      written = await this.#commit(changes);
+    } catch (error) {
+      // The change of one key may be refused because of its lease: then the others are still written.
+      if (findEtcdErrorName(error) !== 'permissionDenied' || !changes.some((c) => c.operations.some(hasLease))) throw error;
+      if (changes.length === 1 && first !== undefined) {
+        if (!(await this.#isPermittedWithoutLease(first))) throw error;
+        this.foreign.push(first);
+        this.refusal = error as Error;
+        return;
+      }
+      written = false;
+    }
+    if (written) this.#count(changes);
+    else if (changes.length === 1 && first !== undefined) await this.#diagnoseConflict(first);
+    // One transaction for each key, so that changed keys do not block the others.
+    else for (const one of await this.#filterUnapplied(changes)) await this.#writeSome([one]);
+  }
+
+  /** Whether the user may make this change without its lease. Asks by a transaction that never writes. */
+  async #isPermittedWithoutLease({ key, compare: conditions, operations }: PlannedChange): Promise<boolean> {
+    const success = operations.map((o) => (o.requestPut === undefined ? o : { requestPut: { ...o.requestPut, lease: 0n } }));
+    try {
+      await this.#caller.call(KV.txn, { compare: [...conditions, compare.modRevision(key, '<', 0)], success });
+      return true;
+    } catch (error) {
+      if (findEtcdErrorName(error) === 'permissionDenied') return false;
+      throw error;
+    }
+  }
+
+  /** Counts the changes that are made already, as after an interruption, and returns the others. */
+  async #filterUnapplied(changes: readonly PlannedChange[]): Promise<readonly PlannedChange[]> {
+    const found = await new BatchedKeyReader(this.#caller).find(changes.flatMap((c) => c.operations.map(requestOpKey)));
+    let at = 0;
+    const isMade = ({ operations }: PlannedChange): boolean => {
+      const now = found.slice(at, (at += operations.length));
+      return operations.every((o, i) => isOpAlreadyApplied(o, now[i]));
+    };
+    const [made, others]: [PlannedChange[], PlannedChange[]] = [[], []];
+    for (const change of changes) (isMade(change) ? made : others).push(change);
+    this.#count(made);
+    return others;
+  }
+
+  /**
+   * Finds out why a change's condition failed: somebody else changed its keys, or the change was
+   * written and its answer was lost.
+   */
+  async #diagnoseConflict(change: PlannedChange): Promise<void> {
+    const found = await new BatchedKeyReader(this.#caller).find(change.operations.map(requestOpKey));
+    if (change.operations.every((o, i) => isOpAlreadyApplied(o, found[i]))) this.#count([change]);
+    else this.lost.push(change);
+  }
+
+  #count(changes: readonly PlannedChange[]): void {
+    for (const { sign } of changes) this.done[sign] = (this.done[sign] ?? 0) + 1;
+  }
+
+  /** Returns false when one of the keys has changed since the plan was made. */
+  async #commit(changes: readonly PlannedChange[]): Promise<boolean> {
+    const txn = { compare: changes.flatMap((c) => c.compare), success: changes.flatMap((c) => c.operations) };
+    const deadline = performance.now() + this.#caller.commandTimeoutMs;
+    for (;;) {
+      try {
+        const { succeeded, header } = await this.#caller.call(KV.txn, txn);
+        this.header = header;
+        return succeeded;
+      } catch (error) {
+        // The copy needs the lease of its original. That lease has ended, and deleted the original
+        // too.
+        if (findEtcdErrorName(error) === 'leaseNotFound') return false;
+        const code = findRpcErrorCause(error)?.code;
+        const passing = code === Code.Unavailable || findEtcdErrorName(error) === 'requestTooManyRequests';
+        if (!passing || performance.now() + retryDelayMs >= deadline) {
+          if (code === Code.Unavailable || code === Code.DeadlineExceeded) this.unanswered = changes.length;
+          throw error;
+        }
+        await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
+      }
+    }
+  }
+}

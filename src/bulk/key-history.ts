@@ -1,0 +1,228 @@
+/** The history of a key: every change that the store still has. */
+import { KV } from '../api/gen/methods.ts';
+import type { KeyValue } from '../api/gen/mvccpb.ts';
+import { errors, RpcError } from '../api/status.ts';
+import { emptyBytes } from '../base/bytes.ts';
+import type { Client } from '../client/client.ts';
+import { EtcdError, WatchCanceledError } from '../client/errors.ts';
+import { responseRevision } from '../client/revision.ts';
+import { WatchClient, type Watcher } from '../client/watch.ts';
+import { isTsetcdMember } from '../client/revision-metadata.ts';
+
+export interface KeyChange {
+  readonly kv: KeyValue;
+  readonly deleted: boolean;
+  /** The size, in bytes, of a value that was too long to keep; `kv.value` is then empty. */
+  readonly omitted?: number | undefined;
+}
+
+export interface KeyHistoryOptions {
+  /** Default: the oldest revision that is not compacted. */
+  readonly fromRevision?: number | undefined;
+  /** Default: the current revision. A future revision counts as the current one. */
+  readonly toRevision?: number | undefined;
+  /** Returns only this many changes, the newest ones. */
+  readonly limit?: number | undefined;
+  /**
+   * Longest value that is kept, in bytes. Hundreds of versions of a large value would fill the
+   * memory. Default: no limit.
+   */
+  readonly valueBytesMax?: number | undefined;
+  /** Longest wait for the next changes, ms. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface KeyHistory {
+  /** Sorted, oldest first. */
+  readonly changes: readonly KeyChange[];
+  /**
+   * Changes up to this revision are compacted; the first entry is then the pair as it was at that
+   * revision. 0: nothing is compacted, or `limit` was reached before.
+   */
+  readonly compacted: number;
+  /** Whether `limit` left out older changes. */
+  readonly more: boolean;
+}
+
+/** Pause before the server is asked again how far the watch has come, ms. */
+const progressPollMs = 100;
+
+/**
+ * The longest history that is read from an etcd unless the user insists, revisions. For each 1,000
+ * revisions that etcd sends to a watch, it reads all the remaining ones, and blocks writes meanwhile.
+ */
+export const etcdHistoryRevisionsMax = 10_000;
+
+/** With a `limit`, at least this many of the newest revisions are read first. */
+const windowRevisionsMin = 2000;
+/** The factor by which that window grows until it has enough changes. */
+const windowGrowth = 8;
+
+/** A revision that counts as compacted even in a new store, whose compacted revision is -1. */
+const alwaysCompacted = -2;
+
+interface RevisionRange extends KeyHistoryOptions {
+  readonly from: number;
+  readonly to: number;
+}
+
+/**
+ * Calls `visit` for each change in [from, to], oldest first. Resolves with the compacted revision
+ * when `from` is compacted.
+ */
+export async function forEachHistoryEvent(
+  client: Client,
+  range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
+  span: Pick<RevisionRange, 'from' | 'to' | 'timeoutMs' | 'signal'>,
+  visit: (change: KeyChange) => void,
+): Promise<number | undefined> {
+  // A stream of its own: other watches neither delay its progress notifications nor receive them.
+  const watches = new WatchClient(client.connection);
+  const watcher = watches.watch({ ...range, startRevision: span.from });
+  if (span.signal !== undefined) watcher.cancelOn(span.signal);
+  let state = 'reading' as 'reading' | 'complete' | 'late';
+  const end = (how: typeof state): void => {
+    if (state === 'reading') state = how;
+    watcher.cancel();
+  };
+  let timer: NodeJS.Timeout | undefined;
+  const wait = (): void => {
+    clearTimeout(timer);
+    timer = setTimeout(() => end('late'), span.timeoutMs);
+  };
+  let probe: Promise<unknown> | undefined;
+  // When the key has no recent change, no event marks the end: a progress notification says that
+  // everything was delivered.
+  const ask = setInterval(() => watches.requestProgress(), progressPollMs);
+  wait();
+  try {
+    for await (const batch of watcher) {
+      if (batch.events.length > 0) wait();
+      for (const { kv, type } of batch.events) if (kv !== undefined && kv.modRevision <= span.to) visit({ kv, deleted: type === 1 });
+      // A batch's header has the store's newest revision even while a watch that catches up has
+      // more to deliver, so use the revision of the last event.
+      if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
+      // The member has answered, but its notifications prove nothing.
+      if (batch.events.length === 0 && batch.revision < responseRevision(batch.raw))
+        probe ??= hasCaughtUp(watches, watcher, span.to).then((has) => has && end('complete'));
+    }
+  } catch (error) {
+    if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
+    return error.compactRevision;
+  } finally {
+    clearTimeout(timer);
+    clearInterval(ask);
+    watches.close();
+  }
+  if (state === 'complete') return undefined;
+  throw new RpcError(state === 'late' ? errors.contextDeadlineExceeded : errors.contextCanceled);
+}
+
+/**
+ * Waits until a watch has received everything up to revision `to` from an etcd before 3.4.25 or 3.5.8.
+ *
+ * etcd serves all watches that are behind in rounds. Each round first cancels those that start at a
+ * compacted revision, then sends events, through the same queue. So a watch that receives nothing
+ * between two such cancellations has caught up.
+ *
+ * @returns false when the watch has ended, or the member does not behave like that
+ */
+async function hasCaughtUp(watches: WatchClient, watcher: Watcher, to: number): Promise<boolean> {
+  const { key, rangeEnd } = watcher.request;
+  let before: Position | undefined;
+  for (;;) {
+    const probe = watches.watch({ key, rangeEnd, startRevision: alwaysCompacted });
+    let memberRevision = 0;
+    probe.onCreated = (response) => (memberRevision = responseRevision(response));
+    const position = await new Promise<Position | undefined>((resolve) => {
+      if (probe.ended) resolve(undefined);
+      probe.onEnd = () => resolve({ next: watcher.nextRevision, origin: watcher.origin });
+    });
+    if (position === undefined || (probe.canceledBy?.compactRevision ?? 0) === 0) return false;
+    // After a reconnect, the watch has another origin.
+    if (position.next === before?.next && position.origin === before.origin) return true;
+    before = memberRevision >= to ? position : undefined;
+  }
+}
+
+interface Position {
+  readonly next: number;
+  readonly origin: Watcher['origin'];
+}
+
+/**
+ * Whether reading the whole history up to `revision` would block the writes of an etcd for long.
+ * @param key  any key that the user may read
+ */
+export async function isHistoryCostly(client: Client, key: Uint8Array, revision: number, timeoutMs: number): Promise<boolean> {
+  if (revision <= etcdHistoryRevisionsMax || (await isTsetcdMember(client, key, { timeoutMs }))) return false;
+  try {
+    await client.call(KV.range, { key, revision: revision - etcdHistoryRevisionsMax, countOnly: true }, { timeoutMs });
+    return true;
+  } catch (error) {
+    if (error instanceof EtcdError && error.reason === 'compacted') return false;
+    throw error;
+  }
+}
+
+/**
+ * The changes of a key in [from, to]. When `from` is compacted, resolves with the first revision
+ * that is still available.
+ */
+async function readKeyChanges(client: Client, key: Uint8Array, span: RevisionRange): Promise<{ changes: KeyChange[]; more: boolean } | number> {
+  const { limit = Infinity, valueBytesMax = Infinity } = span;
+  const changes: KeyChange[] = [];
+  let more = false;
+  const cut = (): void => {
+    if (changes.length <= limit) return;
+    changes.splice(0, changes.length - limit);
+    more = true;
+  };
+  const compacted = await forEachHistoryEvent(client, { key, rangeEnd: new Uint8Array(0) }, span, (change) => {
+    const { kv, deleted } = change;
+    const { length } = kv.value;
+    // The event's own `kv.key` is a view that would keep the whole message in memory, so use `key`.
+    changes.push(length > valueBytesMax ? { kv: { ...kv, key, value: emptyBytes }, deleted, omitted: length } : change);
+    // Cut only now and then: the list then holds at most twice the limit.
+    if (changes.length > 2 * limit) cut();
+  });
+  cut();
+  return compacted ?? { changes, more };
+}
+
+/** @throws EtcdError, WatchCanceledError */
+export async function readKeyHistory(client: Client, key: Uint8Array, options: KeyHistoryOptions): Promise<KeyHistory> {
+  const { timeoutMs, signal } = options;
+  const now = await client.call(KV.range, { key }, { timeoutMs, signal });
+  const newest = responseRevision(now);
+  // A future revision would make the watch wait for it.
+  const to = Math.min(options.toRevision || newest, newest);
+  // An existing key has not changed since its last write. So the watch can end with that event,
+  // even if a proxy does not answer progress requests.
+  const last = Math.min(to, now.kvs[0]?.modRevision ?? to);
+  let from = Math.max(1, options.fromRevision ?? 0);
+  // The newest changes may be enough, and are much cheaper to read from an etcd (`etcdHistoryRevisionsMax`).
+  const { limit = Infinity } = options;
+  for (let window = Math.max(windowRevisionsMin, 2 * limit); last - window > from; window *= windowGrowth) {
+    const found = await readKeyChanges(client, key, { ...options, from: last - window, to: last });
+    if (typeof found === 'number') break;
+    if (found.more) return { ...found, compacted: 0 };
+  }
+  let compacted = 0;
+  // Another compaction may happen meanwhile: try again.
+  for (;;) {
+    if (from > to && compacted !== to) return { changes: [], compacted, more: false };
+    // If everything is compacted, nothing has changed since, and no event would ever come.
+    const isOver = from > to || (compacted > 0 && from > last);
+    const found = isOver ? { changes: [], more: false } : await readKeyChanges(client, key, { ...options, from, to: from > last ? to : last });
+    if (typeof found !== 'number') {
+      if (compacted === 0) return { ...found, compacted };
+      const left = await client.call(KV.range, { key, revision: compacted }, { timeoutMs, signal });
+      const before = found.more ? [] : left.kvs.filter((kv) => kv.modRevision < from).map((kv) => ({ kv, deleted: false }));
+      return { changes: [...before, ...found.changes], compacted, more: found.more };
+    }
+    compacted = found;
+    from = Math.max(from, found + 1);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Splits requests about many keys into transactions that the server accepts. Its limits may be
+ * lower than etcd's defaults.
+ */
+import type { TxnResponse } from '../api/gen/etcdserverpb.ts';
+import { KV, type MethodDef } from '../api/gen/methods.ts';
+import type { KeyValue } from '../api/gen/mvccpb.ts';
+import type { MessageInit } from '../api/proto-io.ts';
+import { Code, RpcError } from '../api/status.ts';
+import { etcdErrorName } from '../client/errors.ts';
+
+/** Sends calls with its user's settings. */
+export interface RpcCaller {
+  /** May throw an error of its own, with the `RpcError` as cause. */
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): Promise<Res>;
+  /** How long a call is tried, ms. */
+  readonly commandTimeoutMs: number;
+}
+
+/** Keys in the first transactions. Servers accept 128 by default. */
+const keysMax = 100;
+
+/** Finds the server's error in a chain of causes. */
+export function findRpcErrorCause(error: unknown): RpcError | undefined {
+  if (error instanceof RpcError) return error;
+  return error instanceof Error && error.cause instanceof RpcError ? error.cause : undefined;
+}
+
+export function findEtcdErrorName(error: unknown): string | undefined {
+  const found = findRpcErrorCause(error);
+  return found === undefined ? undefined : etcdErrorName(found.status);
+}
+
+/** Whether a call failed because nobody answered it in time, or no member could serve it just then. */
+export function isTimeoutOrUnavailable(error: unknown): boolean {
+  const code = findRpcErrorCause(error)?.code;
+  return code === Code.DeadlineExceeded || code === Code.Unavailable;
+}
+
+function isTxnTooLarge(error: unknown): boolean {
+  const reason = findEtcdErrorName(error);
+  if (reason === 'tooManyOps' || reason === 'requestTooLarge') return true;
+  // The message exceeds the size limit of the client or the server.
+  return findRpcErrorCause(error)?.code === Code.ResourceExhausted && reason === 'unknown';
+}
+
+export class TxnSplitter {
+  #size = keysMax;
+
+  /**
+   * Calls `send` for all items in order, with fewer at a time once the server has refused a
+   * transaction as too large.
+   */
+  async each<T>(items: readonly T[], send: (some: readonly T[]) => Promise<void>): Promise<void> {
+    for (let at = 0; at < items.length;) {
+      const some = items.slice(at, at + this.#size);
+      try {
+        await send(some);
+        at += some.length;
+      } catch (error) {
+        if (some.length === 1 || !isTxnTooLarge(error)) throw error;
+        this.#size = some.length >>> 1;
+      }
+    }
+  }
+}
+
+/** Looks up keys one by one rather than as a range, so that permission for these keys is enough. */
+export class BatchedKeyReader {
+  readonly #caller: RpcCaller;
+  readonly #splitter = new TxnSplitter();
+  /**
+   * The revision at which all keys are read: the newest one at the first look-up, or a later one
+   * when that is compacted.
+   */
+  revision = 0;
+
+  constructor(caller: RpcCaller) {
+    this.#caller = caller;
+  }
+
+  /** The pairs of the given keys, with undefined for a missing key. */
+  async find(keys: readonly Uint8Array[]): Promise<(KeyValue | undefined)[]> {
+    const found: (KeyValue | undefined)[] = [];
+    await this.#splitter.each(keys, async (some) => {
+      const { responses } = await this.#read(some);
+      for (const i of some.keys()) found.push(responses[i]?.responseRange?.kvs[0]);
+    });
+    return found;
+  }
+
+  async #read(keys: readonly Uint8Array[]): Promise<TxnResponse> {
+    const { revision } = this;
+    try {
+      const answer = await this.#caller.call(KV.txn, { success: keys.map((key) => ({ requestRange: { key, revision } })) });
+      if (revision === 0) this.revision = answer.header?.revision ?? 0;
+      return answer;
+    } catch (error) {
+      if (revision === 0 || findEtcdErrorName(error) !== 'compacted') throw error;
+      this.revision = 0;
+      return this.#read(keys);
+    }
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * Elections with the key layout of etcd's clients, so that programs with either library can compete
+ * in one.
+ */
+import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import type { ClientGetResponse } from '../responses.ts';
+import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
+import { LockKeyMonitor } from './lock-key-monitor.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
+import { withLateWriteCleanup } from './late-writes.ts';
+import { interruptibleGenerator } from '../interruptible-generator.ts';
+import { retryWhileUnreachable, isUnreachableError } from '../outage.ts';
+import { releaseLocalLock, setLocalLockKey, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
+import { checkSession, type Session, type WaitOptions } from './session.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { deleteWaiterKey, joinLockQueue, lockWaiterKey, isRetryableDeleteError, waitForEarlierWaiters, waiterKeyDeleteTimeoutMs } from './wait-queue.ts';
+import { responseRevision } from '../revision.ts';
+
+/**
+ * Leader election under a prefix. The owner of the oldest key is the leader, and that key's value
+ * is what the leader proclaims.
+ *
+ *   const election = new Election(session, 'scheduler');
+ *   await election.campaign('10.0.0.7'); // until elected
+ *   await lead(election.lost);
+ *   await election.resign();
+ */
+export class Election {
+  readonly #session: Session;
+  readonly #prefix: Uint8Array;
+  #key: Uint8Array | undefined;
+  #revision = 0;
+  #held: LockKeyMonitor | undefined;
+
+  constructor(session: Session, name: Bytes) {
+    checkSession(session, 'an Election');
+    this.#session = session;
+    this.#prefix = Buffer.concat([argumentToBytes(name, 'name'), utf8Bytes('/')]);
+  }
+
+  /** This candidate's key while it is elected or waiting, else undefined. */
+  get key(): Uint8Array | undefined {
+    return this.#key;
+  }
+
+  /**
+   * The create revision of this candidate's key: a fencing token that grows with each leader. 0
+   * when not elected.
+   */
+  get revision(): number {
+    return this.#held?.revision ?? 0;
+  }
+
+  /**
+   * Fires when the leadership is lost: the session ended, or somebody deleted the key. Before
+   * `campaign` and after `resign` it is already aborted, without having fired.
+   */
+  get lost(): AbortSignal {
+    return this.#held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not elected'));
+  }
+
+  /** Becomes a candidate, and resolves once elected. */
+  async campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
+    validateOptions(options, waitOptionSchema, 'campaign');
+    const key = lockWaiterKey(this.#prefix, this.#session.lease);
+    const wanted = argumentToBytes(value, 'value');
+    options.signal?.throwIfAborted();
+    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
+    try {
+      signal.throwIfAborted();
+      await acquireLocalLock(this.#session, key, this, signal);
+      await this.#run(key, wanted, signal);
+    } finally {
+      if (this.#key === undefined) releaseLocalLock(this.#session, key, this);
+      release();
+    }
+  }
+
+  async #run(key: Uint8Array, wanted: Uint8Array, signal: AbortSignal): Promise<void> {
+    const client = this.#session.client;
+    const { response, revision } = await withLateWriteCleanup(
+      this.#session,
+      key,
+      joinLockQueue(this.#session, this.#prefix, key, wanted, { signal }),
+    ).catch(async (error: unknown) => {
+      if (this.#key === undefined) await releaseLocalLockAfterDelete(this.#session, key, this, (call) => deleteWaiterKey(client, key, undefined, call));
+      signal.throwIfAborted();
+      throw error;
+    });
+    this.#key = key;
+    this.#revision = revision;
+    if (!response.succeeded) {
+      const own = response.responses[0]?.responseRange?.kvs[0];
+      if (own !== undefined && !equalBytes(own.value, wanted)) await this.proclaim(wanted);
+    }
+    try {
+      await waitForEarlierWaiters(client, this.#prefix, revision, { signal });
+      const own = await client.getOne(key, { signal });
+      if (own?.createRevision !== revision) throw new LeaseExpiredError('election: session is expired');
+    } catch (error) {
+      await this.resign({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => this.#forget(key));
+      signal.throwIfAborted();
+      throw error;
+    }
+    if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, key, revision);
+    setLocalLockKey(this.#session, key, this.#held);
+  }
+
+  /** Changes the leader's value without a new election. */
+  async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
+    validateOptions(options, callOptionSchema, 'proclaim');
+    const key = this.#key;
+    if (key === undefined) throw new Error('election: not leader');
+    const response = await this.#session.client
+      .txn()
+      .if(compare.createRevision(key, '=', this.#revision))
+      .then(op.put(key, value, { lease: this.#session.lease }))
+      .commit(options);
+    if (!response.succeeded) {
+      this.#key = undefined;
+      throw new Error('election: not leader');
+    }
+  }
+
+  /**
+   * Gives up the leadership or the candidacy. When no member answers, it rejects, and the others
+   * can be elected as soon as one does.
+   */
+  async resign(options: CallOptions = {}): Promise<void> {
+    validateOptions(options, callOptionSchema, 'resign');
+    const key = this.#key;
+    if (key === undefined) return;
+    const revision = this.#revision;
+    const remove = (call: CallOptions): Promise<unknown> =>
+      this.#session.client
+        .txn()
+        .if(compare.createRevision(key, '=', revision))
+        .then(op.delete(key))
+        .commit(call);
+    // This object may become a candidate again meanwhile.
+    const isSame = (): boolean => this.#revision === revision;
+    try {
+      await (this.#held?.giveUp(() => remove(options)) ?? remove(options));
+    } catch (error) {
+      if (!isRetryableDeleteError(error) || !isSame()) throw error;
+      const left = releaseLocalLockAfterDelete(this.#session, key, this, remove);
+      this.#forget(key);
+      if (!(await left)) throw error;
+    }
+    if (isSame()) this.#forget(key);
+  }
+
+  #forget(key: Uint8Array): void {
+    this.#key = undefined;
+    this.#held?.end();
+    this.#held = undefined;
+    releaseLocalLock(this.#session, key, this);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.resign();
+  }
+
+  /** The leader's key and value; undefined when there is no leader. */
+  async leader(options: CallOptions = {}): Promise<KeyValue | undefined> {
+    validateOptions(options, callOptionSchema, 'leader');
+    return (await getElectionLeader(this.#session.client, this.#prefix, options)).kvs[0];
+  }
+
+  /**
+   * Yields each leader and each value it proclaims, in order of revision, beginning with the
+   * current one.
+   */
+  observe(options: WaitOptions = {}): AsyncGenerator<KeyValue, void, void> {
+    return observe(this.#session.client, this.#prefix, options);
+  }
+}
+
+/** Reads the leader's pair: the one with the lowest create revision under the prefix. */
+export function getElectionLeader(client: Client, prefix: Uint8Array, options: CallOptions = {}): Promise<ClientGetResponse> {
+  return client.get(prefix, { ...options, prefix: true, sort: { by: 'CREATE', order: 'ASCEND' }, limit: 1 });
+}
+
+/** Observes an election without being a candidate. `prefix` must end in a slash. */
+export function observe(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<KeyValue, void, void> {
+  checkClient(client, 'observe');
+  validateOptions(options, waitOptionSchema, 'observe');
+  return interruptibleGenerator(options.signal, async function* (signal) {
+    for await (const { kv } of responses(client, prefix, { signal })) yield kv;
+  });
+}
+
+/** A leader's pair, and the header of the answer that contained it. */
+export interface LeaderObservation {
+  readonly kv: KeyValue;
+  readonly header: ResponseHeader | undefined;
+}
+
+/** Like `observe`, with headers. */
+export function observeLeaderWithHeaders(client: Client, prefix: Uint8Array, options: WaitOptions = {}): AsyncGenerator<LeaderObservation, void, void> {
+  return interruptibleGenerator(options.signal, (signal) => responses(client, prefix, { signal }));
+}
+
+async function* responses(client: Client, prefix: Uint8Array, options: WaitOptions): AsyncGenerator<LeaderObservation, void, void> {
+  let told: KeyValue | undefined;
+  while (options.signal?.aborted !== true) {
+    const read = (): Promise<ClientGetResponse> => getElectionLeader(client, prefix, { signal: options.signal });
+    const response = await (told === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch((error: unknown) => {
+      if (options.signal?.aborted !== true) throw error;
+    });
+    if (response === undefined) return;
+    const [leader] = response.kvs;
+    const seen = responseRevision(response);
+    try {
+      const found = leader === undefined ? await firstPut(client, prefix, seen + 1, options) : { kv: leader, header: response.header };
+      if (found === undefined) return;
+      const isTold = told?.modRevision === found.kv.modRevision && equalBytes(told.key, found.kv.key);
+      told = found.kv;
+      if (!isTold) yield found;
+      // Continue after the last revision seen rather than after the leader's last change, which may
+      // be compacted by now.
+      const startRevision = (leader === undefined ? found.kv.modRevision : seen) + 1;
+      let deposed = false;
+      for await (const { events, raw } of client.watch(found.kv.key, { startRevision, signal: options.signal })) {
+        for (const { type, kv } of events) {
+          deposed = type === 1;
+          if (deposed) break;
+          told = kv;
+          if (kv !== undefined) yield { kv, header: raw.header };
+        }
+        if (deposed) break;
+      }
+      if (!deposed) return;
+    } catch (error) {
+      // No member was reachable, or the history was compacted meanwhile: read who leads now.
+      if (isUnreachableError(error)) continue;
+      if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
+    }
+  }
+}
+
+async function firstPut(client: Client, prefix: Uint8Array, from: number, options: WaitOptions): Promise<LeaderObservation | undefined> {
+  const watcher = client.watch(prefix, { prefix: true, startRevision: from, noDelete: true, signal: options.signal });
+  // Leaving the loop ends the watch.
+  for await (const batch of watcher) for (const e of batch.events) if (e.kv !== undefined) return { kv: e.kv, header: batch.raw.header };
+  return undefined;
+}

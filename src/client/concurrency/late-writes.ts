@@ -1,0 +1,64 @@
+/**
+ * Keys that appear after their writer has given them up. A member that hung, or was cut off, may
+ * carry out a write when it comes back. The key of a lock or an election would then block everybody
+ * else for as long as its session lives.
+ */
+import { compare, op } from '../client.ts';
+import { mayWriteHaveApplied } from '../retry.ts';
+import { releaseLocalLock, acquireLocalLockForCleanup } from './local-lock.ts';
+import type { Session } from './session.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { deleteAbandonedKey } from './wait-queue.ts';
+
+/**
+ * How long a late write is expected, ms. TCP repeats what a machine has not acknowledged for about
+ * this long.
+ */
+const lateMsMax = 15 * 60_000;
+
+/** The keys of each session that are watched for late writes. */
+const monitoredKeys = new WeakMap<Session, Set<string>>();
+
+/**
+ * Passes on the result of a write that creates a session's own key. If the write fails and nobody
+ * knows whether it was done, the key is deleted whenever it appears.
+ */
+export async function withLateWriteCleanup<T>(session: Session, key: Uint8Array, write: Promise<T>): Promise<T> {
+  try {
+    return await write;
+  } catch (error) {
+    if (mayWriteHaveApplied(error)) void deleteIfWrittenLate(session, key);
+    throw error;
+  }
+}
+
+async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<void> {
+  const { client } = session;
+  const keys = monitoredKeys.get(session) ?? new Set();
+  monitoredKeys.set(session, keys);
+  const name = Buffer.from(key).toString('latin1');
+  if (keys.has(name)) return;
+  keys.add(name);
+  const over = new AbortController();
+  const timer = setTimeout(() => over.abort(), lateMsMax);
+  timer.unref?.();
+  const { signal, release } = combineAbortSignals(session.lost, over.signal);
+  try {
+    for await (const { events } of client.watch(key, { noDelete: true, signal }))
+      for (const { kv } of events) {
+        // Most keys that appear are those of later owners, and gone again soon.
+        if (kv === undefined || (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision) continue;
+        const me = {};
+        if (!(await acquireLocalLockForCleanup(session, key, kv.createRevision, me, signal))) continue;
+        const asCreated = compare.createRevision(key, '=', kv.createRevision);
+        await deleteAbandonedKey(session, (options) => client.txn().if(asCreated).then(op.delete(key)).commit(options));
+        releaseLocalLock(session, key, me);
+      }
+  } catch {
+    // The session or the client ended, or the key may not be watched.
+  } finally {
+    release();
+    clearTimeout(timer);
+    keys.delete(name);
+  }
+}

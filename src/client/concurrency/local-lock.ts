@@ -1,0 +1,143 @@
+/**
+ * The key of a lock or an election contains its session's lease id, so two owners with the same
+ * session and name would share one key. Within this process, they take turns before they ask the
+ * store.
+ */
+import type { CallOptions } from '../../wire/channel.ts';
+import type { LockKeyMonitor } from './lock-key-monitor.ts';
+import type { Session, WaitOptions } from './session.ts';
+import { allowManyAbortListeners } from '../signals.ts';
+import { deleteAbandonedKey, awaitKeyDeletionBriefly } from './wait-queue.ts';
+
+interface LocalLock {
+  readonly owner: object;
+  /** Undefined until the store has granted the lock. */
+  held: LockKeyMonitor | undefined;
+  /** Called when the turn ends or the store grants the lock, so that waiting owners check again. */
+  readonly waiting: Set<() => void>;
+}
+
+const localLocks = new WeakMap<Session, Map<string, LocalLock>>();
+
+function sessionLocalLocks(session: Session): Map<string, LocalLock> {
+  const known = localLocks.get(session) ?? new Map<string, LocalLock>();
+  localLocks.set(session, known);
+  return known;
+}
+
+const localLockName = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
+
+/** Whether another owner with this session has the turn. */
+export function isLocalLockTaken(session: Session, key: Uint8Array, owner: object): boolean {
+  const turn = sessionLocalLocks(session).get(localLockName(key));
+  return turn !== undefined && turn.owner !== owner && turn.held?.gone !== true;
+}
+
+/**
+ * Like `isLocalLockTaken`, but checks in the store whether the owner's key still exists: another program or
+ * another Mutex may have deleted it.
+ * @throws EtcdError
+ */
+export async function verifyLocalLockTaken(session: Session, key: Uint8Array, owner: object, options: WaitOptions): Promise<boolean> {
+  if (!isLocalLockTaken(session, key, owner)) return false;
+  await sessionLocalLocks(session).get(localLockName(key))?.held?.check(options);
+  return isLocalLockTaken(session, key, owner);
+}
+
+/**
+ * Waits for the turn, in order of arrival. Resolves at once when `isLocalLockTaken` is false, or when
+ * `owner` already has the turn.
+ * @throws the signal's reason
+ */
+export async function acquireLocalLock(session: Session, key: Uint8Array, owner: object, signal: AbortSignal): Promise<void> {
+  const all = sessionLocalLocks(session);
+  const name = localLockName(key);
+  for (let turn = all.get(name); turn !== undefined && turn.owner !== owner; turn = all.get(name)) {
+    // An owner that lost its lock must not block others, even if it has not noticed yet.
+    if (turn.held?.gone === true) {
+      releaseLocalLock(session, key, turn.owner);
+      continue;
+    }
+    await waitForLockChange(turn, [signal, turn.held?.lost]);
+    signal.throwIfAborted();
+  }
+  if (!all.has(name)) all.set(name, { owner, held: undefined, waiting: new Set() });
+}
+
+/**
+ * Waits for the turn to delete a key that was created late, at `revision`. Returns false if an
+ * owner with this session has got the lock by that key: it deletes the key itself.
+ * @throws the signal's reason
+ */
+export async function acquireLocalLockForCleanup(
+  session: Session,
+  key: Uint8Array,
+  revision: number,
+  owner: object,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const all = sessionLocalLocks(session);
+  const name = localLockName(key);
+  for (let turn = all.get(name); turn !== undefined; turn = all.get(name)) {
+    if (turn.held?.revision === revision) return false;
+    await waitForLockChange(turn, [signal]);
+    signal.throwIfAborted();
+  }
+  all.set(name, { owner, held: undefined, waiting: new Set() });
+  return true;
+}
+
+/** Records the key that the store granted to the owner of the turn. */
+export function setLocalLockKey(session: Session, key: Uint8Array, held: LockKeyMonitor): void {
+  const turn = sessionLocalLocks(session).get(localLockName(key));
+  if (turn === undefined || turn.held === held) return;
+  turn.held = held;
+  for (const look of turn.waiting) look();
+}
+
+export function releaseLocalLock(session: Session, key: Uint8Array, owner: object): void {
+  const all = sessionLocalLocks(session);
+  const turn = all.get(localLockName(key));
+  if (turn?.owner !== owner) return;
+  all.delete(localLockName(key));
+  for (const look of turn.waiting) look();
+}
+
+/**
+ * Ends the turn of an owner that no longer wants its key, once `remove` has deleted the key: the
+ * next owner uses the same one. Returns false if no member has answered yet; this then continues in
+ * the background.
+ */
+export function releaseLocalLockAfterDelete(
+  session: Session,
+  key: Uint8Array,
+  owner: object,
+  remove: (options: CallOptions) => Promise<unknown>,
+): Promise<boolean> {
+  const all = sessionLocalLocks(session);
+  const turn = all.get(localLockName(key));
+  const leaving = {};
+  if (turn?.owner === owner) all.set(localLockName(key), { owner: leaving, held: undefined, waiting: turn.waiting });
+  return awaitKeyDeletionBriefly(deleteAbandonedKey(session, remove).then(() => releaseLocalLock(session, key, leaving)));
+}
+
+/** Resolves when the turn changes or a signal fires. */
+function waitForLockChange({ waiting }: LocalLock, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+  return new Promise((resolve) => {
+    const look = (): void => {
+      waiting.delete(look);
+      for (const signal of signals) signal?.removeEventListener('abort', look);
+      resolve();
+    };
+    waiting.add(look);
+    for (const signal of signals) {
+      if (signal === undefined) continue;
+      if (signal.aborted) {
+        look();
+        return;
+      }
+      allowManyAbortListeners(signal);
+      signal.addEventListener('abort', look);
+    }
+  });
+}

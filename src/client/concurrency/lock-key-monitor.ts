@@ -1,0 +1,131 @@
+/**
+ * Watches whether the key of a held lock still exists. It is deleted with its session's lease, but
+ * somebody may also delete it by hand, or restore a backup without it. The next in the queue then
+ * owns the lock, and the previous holder must learn of that.
+ */
+import type { Client } from '../client.ts';
+import type { Session, WaitOptions } from './session.ts';
+import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
+import type { Watcher } from '../watch.ts';
+import { isUnreachableError } from '../outage.ts';
+import { responseRevision } from '../revision.ts';
+import { allowManyAbortListeners } from '../signals.ts';
+
+export class LockKeyMonitor {
+  readonly key: Uint8Array;
+  /** The create revision. A key of the same name with another one is not ours. */
+  readonly revision: number;
+  readonly #session: Session;
+  readonly #lost = new AbortController();
+  #watcher: Watcher | undefined;
+  #leaving = false;
+
+  constructor(session: Session, key: Uint8Array, revision: number) {
+    this.#session = session;
+    this.key = key;
+    this.revision = revision;
+    const { lost } = session;
+    if (lost.aborted) this.#lose();
+    else {
+      allowManyAbortListeners(lost);
+      lost.addEventListener('abort', this.#lose);
+      void this.#watch(session.client);
+    }
+  }
+
+  /** Fires when the key is gone, for whatever reason. */
+  get lost(): AbortSignal {
+    // Reading the session's signal checks its deadline, which a paused process may have missed.
+    if (this.#session.lost.aborted && !this.gone) this.#lose();
+    return this.#lost.signal;
+  }
+
+  /** Whether the key is known to be lost or given up. */
+  get gone(): boolean {
+    return this.#lost.signal.aborted;
+  }
+
+  /** Asks the store whether the key is still there, without a watch. @throws EtcdError */
+  async check(options: WaitOptions): Promise<void> {
+    const own = await this.#session.client.getOne(this.key, { signal: options.signal });
+    if (own?.createRevision !== this.revision) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+  }
+
+  /**
+   * Deletes the key on purpose, so that its deletion does not count as a loss.
+   * @throws what `remove` throws; the key is then still held
+   */
+  async giveUp(remove: () => Promise<unknown>): Promise<void> {
+    this.#leaving = true;
+    try {
+      await remove();
+      this.end();
+    } finally {
+      this.#leaving = false;
+    }
+  }
+
+  /**
+   * Marks the key as given up. The signal then reads as aborted, but calls no listener: listeners
+   * react to a lost lock, for example by ending the process, and must not do so after a successful
+   * run.
+   */
+  end(): void {
+    const reason = new LeaseExpiredError('the lock was given up');
+    const { signal } = this.#lost;
+    if (!signal.aborted)
+      Object.defineProperties(signal, {
+        aborted: { value: true },
+        reason: { value: reason },
+        throwIfAborted: {
+          value: () => {
+            throw reason;
+          },
+        },
+      });
+    this.#stop();
+  }
+
+  readonly #lose = (): void => {
+    if (this.#session.closed) this.end();
+    else this.#end(this.#session.lost.reason);
+  };
+
+  #end(reason: unknown): void {
+    if (this.#leaving) return this.end();
+    if (!this.gone) this.#lost.abort(reason);
+    this.#stop();
+  }
+
+  #stop(): void {
+    this.#session.lost.removeEventListener('abort', this.#lose);
+    this.#watcher?.cancel();
+  }
+
+  async #watch(client: Client): Promise<void> {
+    let from = this.revision + 1;
+    while (!this.#lost.signal.aborted) {
+      this.#watcher = client.watch(this.key, { startRevision: from, noPut: true });
+      try {
+        for await (const { events } of this.#watcher)
+          if (events.length > 0) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+        // The client was closed; the session reports that too.
+        return;
+      } catch (error) {
+        // The session decides how long the lock outlasts an outage.
+        if (isUnreachableError(error)) continue;
+        if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
+          this.#end(new LeaseExpiredError('the key of the lock can no longer be watched', { cause: error }));
+          return;
+        }
+      }
+      try {
+        const { kvs, header } = await client.get(this.key, { signal: this.#lost.signal });
+        if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError('the key of the lock was deleted'));
+        from = responseRevision({ header }) + 1;
+      } catch {
+        // No answer. The watch asks again, and the session's own timeout still applies.
+      }
+    }
+  }
+}

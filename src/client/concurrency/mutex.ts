@@ -1,0 +1,184 @@
+/**
+ * Locks with the key layout of etcd's clients, so that programs with either library can share one.
+ *
+ * A process that was paused may act although it has lost its lock. To protect something outside the
+ * store, pass on `Mutex.revision` as a fencing token; to protect keys, write them in a transaction
+ * with the condition `Mutex.isOwner()`.
+ */
+import { utf8Bytes } from '../../base/bytes.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import { argumentToBytes, compare, type Bytes } from '../client.ts';
+import { LeaseExpiredError } from '../errors.ts';
+import { LockKeyMonitor } from './lock-key-monitor.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
+import { withLateWriteCleanup } from './late-writes.ts';
+import { releaseLocalLock, setLocalLockKey, verifyLocalLockTaken, isLocalLockTaken, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
+import { checkSession, type Session, type WaitOptions } from './session.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { deleteWaiterKey, joinLockQueue, lockWaiterKey, findPrecedingWaiter, isRetryableDeleteError, waitForEarlierWaiters } from './wait-queue.ts';
+
+/**
+ * What follows the prefix in this lock's keys. A lock named `jobs/nightly` has its keys below those
+ * of the lock `jobs`; they must not block `jobs`.
+ */
+const waiterSuffixPattern = /^[0-9a-f]+$/;
+
+/**
+ * A lock that one `Mutex` at a time holds, in order of arrival. Make one `Mutex` for each task;
+ * they may share a session.
+ *
+ *   const mutex = new Mutex(session, 'jobs/nightly');
+ *   await mutex.lock();
+ *   mutex.lost.addEventListener('abort', () => process.exit(1));
+ *   try { … } finally { await mutex.unlock(); }
+ *
+ * `withLock` does all that in one call.
+ */
+export class Mutex {
+  readonly #session: Session;
+  readonly #prefix: Uint8Array;
+  /** This holder's key in the store. */
+  readonly key: Uint8Array;
+  #held: LockKeyMonitor | undefined;
+  /** An earlier `lock` or `tryLock` failed: the key may belong to another Mutex of this session. */
+  #refused = false;
+
+  constructor(session: Session, name: Bytes) {
+    checkSession(session, 'a Mutex');
+    this.#session = session;
+    this.#prefix = Buffer.concat([argumentToBytes(name, 'name'), utf8Bytes('/')]);
+    this.key = lockWaiterKey(this.#prefix, session.lease);
+  }
+
+  /**
+   * The create revision of this holder's key: a fencing token that grows with each holder. 0 when
+   * not locked.
+   */
+  get revision(): number {
+    return this.#held?.revision ?? 0;
+  }
+
+  /**
+   * Fires when the lock is lost: the session ended, or somebody deleted the key. Before `lock` and
+   * after `unlock` it is already aborted, without having fired.
+   */
+  get lost(): AbortSignal {
+    return this.#held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not locked'));
+  }
+
+  /**
+   * Waits for the lock.
+   * @throws LeaseExpiredError when the session is lost meanwhile; the signal's reason when aborted.
+   * Both give up the place in the queue.
+   */
+  async lock(options: WaitOptions = {}): Promise<void> {
+    validateOptions(options, waitOptionSchema, 'lock');
+    options.signal?.throwIfAborted();
+    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
+    this.#refused = true;
+    try {
+      signal.throwIfAborted();
+      await acquireLocalLock(this.#session, this.key, this, signal);
+    } catch (error) {
+      release();
+      throw error;
+    }
+    try {
+      const { revision, owner } = await this.#enqueue({ signal });
+      this.#forget(revision);
+      if (owner !== undefined && owner.createRevision !== revision) {
+        await waitForEarlierWaiters(this.#session.client, this.#prefix, revision, { signal, places: waiterSuffixPattern });
+        // This holder's own key may have expired with its lease just before its turn. Then it does
+        // not hold the lock.
+        const own = await this.#session.client.getOne(this.key, { signal });
+        if (own === undefined || own.createRevision !== revision) throw new LeaseExpiredError('mutex: session is expired');
+      }
+      this.#own(revision);
+    } catch (error) {
+      // It is unknown whether the key was written. If it stays, it blocks everybody for as long as
+      // the session lives.
+      if (this.#held === undefined) await this.#leave();
+      signal.throwIfAborted();
+      throw error;
+    } finally {
+      release();
+    }
+  }
+
+  /** Takes the lock if nobody holds or awaits it. Returns whether it did. */
+  async tryLock(options: WaitOptions = {}): Promise<boolean> {
+    validateOptions(options, waitOptionSchema, 'tryLock');
+    options.signal?.throwIfAborted();
+    if (await verifyLocalLockTaken(this.#session, this.key, this, options)) {
+      this.#refused = true;
+      return false;
+    }
+    await acquireLocalLock(this.#session, this.key, this, options.signal ?? this.#session.lost);
+    try {
+      const { revision, owner } = await this.#enqueue(options);
+      this.#forget(revision);
+      const isFirst = owner === undefined || owner.createRevision === revision;
+      if (isFirst || (await findPrecedingWaiter(this.#session.client, this.#prefix, revision, { ...options, places: waiterSuffixPattern })).place === undefined) {
+        this.#own(revision);
+        return true;
+      }
+    } catch (error) {
+      if (this.#held === undefined) await this.#leave();
+      options.signal?.throwIfAborted();
+      throw error;
+    }
+    await this.#leave();
+    return false;
+  }
+
+  /** A condition for transactions: they succeed only while this lock is held. */
+  isOwner(): ReturnType<typeof compare.createRevision> {
+    // Without the lock, compare with a revision that no key has. 0 would match a missing key.
+    return compare.createRevision(this.key, '=', this.#held?.revision ?? -1);
+  }
+
+  /**
+   * Gives up the lock. Does nothing if this Mutex does not hold it. When no member answers, it
+   * rejects, and the lock becomes free as soon as one does.
+   */
+  async unlock(options: CallOptions = {}): Promise<void> {
+    validateOptions(options, callOptionSchema, 'unlock');
+    if (this.#refused && isLocalLockTaken(this.#session, this.key, this)) return;
+    const remove = (): Promise<unknown> => deleteWaiterKey(this.#session.client, this.key, this.#held?.revision, options);
+    try {
+      await (this.#held?.giveUp(remove) ?? remove());
+    } catch (error) {
+      if (!isRetryableDeleteError(error)) throw error;
+      this.#held?.end();
+      this.#held = undefined;
+      if (await this.#leave()) return;
+      throw error;
+    }
+    this.#held = undefined;
+    releaseLocalLock(this.#session, this.key, this);
+  }
+
+  #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueue> {
+    return withLateWriteCleanup(this.#session, this.key, joinLockQueue(this.#session, this.#prefix, this.key, new Uint8Array(0), options));
+  }
+
+  /** Deletes the key, and lets the next owner with this session have its turn. */
+  #leave(): Promise<boolean> {
+    return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) => deleteWaiterKey(this.#session.client, this.key, undefined, options));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.unlock();
+  }
+
+  /** Forgets a lock that was held under this revision and is lost. */
+  #forget(revision: number): void {
+    if (this.#held?.revision !== revision) this.#held = undefined;
+  }
+
+  #own(revision: number): void {
+    if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, this.key, revision);
+    this.#refused = false;
+    setLocalLockKey(this.#session, this.key, this.#held);
+  }
+}

@@ -1,0 +1,125 @@
+/** Sessions: a lease that lives as long as its process, with the keys attached to it. */
+import type { CallOptions } from '../../wire/channel.ts';
+import { checkClient, checkTtl, type Client } from '../client.ts';
+import { EtcdError, LeaseExpiredError } from '../errors.ts';
+import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
+import type { KeptLease } from '../lease.ts';
+
+/** Default TTL of a session, as in etcd's clients. */
+const sessionTtlSeconds = 60;
+
+/** The options of a new session. */
+export interface SessionOptions extends CallOptions {
+  /** How long the session's keys remain after its process died, seconds. Default 60. */
+  readonly ttlSeconds?: number | undefined;
+  /** An existing lease to use instead of a new one. */
+  readonly lease?: bigint | undefined;
+}
+
+const sessionOptions = { ...callOptionSchema, ttlSeconds: true, lease: true } as const satisfies OptionSchema<SessionOptions>;
+
+/**
+ * A lease that is renewed for as long as the process lives. The keys written with it are deleted
+ * when the session ends. Locks and elections need a session.
+ *
+ *   const session = await Session.create(client, { ttlSeconds: 10 });
+ *   await client.put('online/7', '', { lease: session.lease });
+ *   await session.close();
+ */
+export class Session {
+  /** The client that made the session. */
+  readonly client: Client;
+  /**
+   * The lease that the session renews: pass it to `put`, and the key is deleted when the session
+   * ends.
+   */
+  readonly lease: bigint;
+  readonly #kept: KeptLease;
+  readonly #lost = new AbortController();
+
+  #closed = false;
+
+  private constructor(client: Client, lease: bigint, ttl: number) {
+    if (typeof lease !== 'bigint') throw new TypeError('a Session is made by await Session.create(client)');
+    this.client = client;
+    this.lease = lease;
+    this.#kept = client.keepLease(lease, ttl);
+    this.#kept.onLost = () => this.#lost.abort(new LeaseExpiredError('session lease expired'));
+  }
+
+  /** Makes a session with a new lease, or with an existing one. */
+  static async create(client: Client, options: SessionOptions = {}): Promise<Session> {
+    checkClient(client, 'a Session');
+    validateOptions(options, sessionOptions, 'Session.create');
+    const { timeoutMs, signal, metadata } = options;
+    const ttlSeconds = options.ttlSeconds ?? sessionTtlSeconds;
+    checkTtl(ttlSeconds);
+    if (options.lease !== undefined) return new Session(client, options.lease, ttlSeconds);
+    const began = performance.now();
+    const granted = await client.grantLease(ttlSeconds, undefined, { timeoutMs, signal, metadata });
+    // The lease began before its answer came.
+    const left = granted.TTL - (performance.now() - began) / 1000;
+    return new Session(client, granted.ID, Math.max(1, left));
+  }
+
+  /**
+   * Fires when the lease is lost or no longer renewed. From then on, other processes may take over
+   * the session's locks.
+   */
+  get lost(): AbortSignal {
+    if (!this.#lost.signal.aborted) this.#kept.check();
+    return this.#lost.signal;
+  }
+
+  /** Whether `close` was called, so that the session ended on purpose. */
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  /** Stops renewing, and lets the lease expire by itself. */
+  orphan(): void {
+    this.#kept.stop();
+    this.#lost.abort(new LeaseExpiredError('session lease is no longer renewed'));
+  }
+
+  /**
+   * Ends the lease, which deletes the session's keys. If the client is already closed, the lease
+   * expires by itself.
+   */
+  async close(options: CallOptions = {}): Promise<void> {
+    validateOptions(options, callOptionSchema, 'close');
+    const over = this.lost.aborted;
+    this.#closed = true;
+    this.orphan();
+    if (this.client.connection.closed) return;
+    try {
+      await this.client.revokeLease(this.lease, options);
+    } catch (error) {
+      // The lease had already expired, which is the wanted result.
+      if (!over || !(error instanceof EtcdError) || error.reason !== 'leaseNotFound') throw error;
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/** @throws TypeError when a client is passed instead of a session, and for other mistakes */
+export function checkSession(session: Session, what: string): void {
+  if (typeof (session as Partial<Session> | undefined)?.lease !== 'bigint')
+    throw new TypeError(`${what} needs a session: const session = await Session.create(client)`);
+}
+
+/** Options of functions that wait. */
+export interface WaitOptions {
+  /** Ends the wait, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Reports a lease that the member does not know as a lost session. */
+export function rethrowAsLeaseExpired(error: unknown): never {
+  if (error instanceof EtcdError && error.reason === 'leaseNotFound')
+    throw new LeaseExpiredError('session lease expired', { cause: error });
+  throw error;
+}

@@ -1,0 +1,107 @@
+/** Software transactional memory: transactions that choose their keys while they run. */
+import { isUtf8 } from 'node:buffer';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { asBuffer, equalBytes, utf8Text } from '../../base/bytes.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { callOptionSchema, validateOptions } from '../known-options.ts';
+import { sleep } from '../connection.ts';
+import { EtcdError } from '../errors.ts';
+import { responseRevision } from '../revision.ts';
+
+/** Reads and writes keys inside `stm`. Reads include the function's own writes. */
+export interface StmView {
+  /**
+   * The value as text. For values that are not UTF-8, use `getBytes`; writing the text back
+   * unchanged still keeps the original bytes.
+   */
+  get(key: Bytes): Promise<string | undefined>;
+  /** The value as bytes; undefined when the key does not exist. */
+  getBytes(key: Bytes): Promise<Uint8Array | undefined>;
+  /** Writes a key, when the transaction commits. */
+  put(key: Bytes, value: Bytes): void;
+  /** Deletes a key, when the transaction commits. */
+  delete(key: Bytes): void;
+}
+
+/** Attempts before `stm` gives up because others keep changing its keys. */
+const stmAttemptsMax = 1000;
+/**
+ * Longest pause before another attempt, ms. It grows with each attempt, so that competing
+ * transactions get out of each other's way.
+ */
+const stmPauseMsMax = 100;
+
+/**
+ * Runs `fn` as an atomic transaction. `fn` chooses its keys while it runs, and reads them all as of
+ * one revision. If somebody changed one of them before the commit, `fn` runs again, so it must have
+ * no other effects.
+ */
+export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, options: CallOptions = {}): Promise<T> {
+  checkClient(client, 'stm');
+  validateOptions(options, callOptionSchema, 'stm');
+  for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {
+    if (attempt > 0) await sleep(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
+    // Both maps are indexed by the key's bytes as latin1.
+    const reads = new Map<string, { readonly key: Uint8Array; readonly kv: KeyValue | undefined }>();
+    const writes = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();
+    // Values that are not UTF-8, by the text that `get` returned for them; undefined where several
+    // values have the same text.
+    const garbled = new Map<string, Uint8Array | undefined>();
+    let revision = 0;
+    // The revision of this run was compacted: run again at a newer one.
+    let compacted = false;
+    const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
+    const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {
+      const key = argumentToBytes(wanted);
+      const name = nameOf(key);
+      const written = writes.get(name);
+      if (written !== undefined) return written.value;
+      if (!reads.has(name)) {
+        const response = await client.get(key, { ...options, revision }).catch((error: unknown) => {
+          compacted = error instanceof EtcdError && error.reason === 'compacted';
+          throw error;
+        });
+        if (revision === 0) revision = responseRevision(response);
+        reads.set(name, { key, kv: response.kvs[0] });
+      }
+      return reads.get(name)?.kv?.value;
+    };
+    const write = (wanted: Bytes, value: Uint8Array | undefined): void => {
+      const key = argumentToBytes(wanted);
+      writes.set(nameOf(key), { key, value });
+    };
+    const view: StmView = {
+      getBytes,
+      async get(key) {
+        const value = await getBytes(key);
+        if (value === undefined) return undefined;
+        const text = utf8Text(value);
+        if (!isUtf8(value)) garbled.set(text, equalBytes(garbled.get(text) ?? value, value) ? value : undefined);
+        return text;
+      },
+      put(key, value) {
+        const known = typeof value === 'string' && garbled.has(value);
+        const put = known ? garbled.get(value) : argumentToBytes(value);
+        if (put === undefined) throw new TypeError('several values are no UTF-8 and look alike as text: use getBytes');
+        write(key, put);
+      },
+      delete: (key) => write(key, undefined),
+    };
+    let result: T;
+    try {
+      result = await fn(view);
+    } catch (error) {
+      if (compacted) continue;
+      throw error;
+    }
+    if (writes.size === 0 && reads.size <= 1) return result;
+    const response = await client
+      .txn()
+      .if(...[...reads.values()].map(({ key, kv }) => compare.modRevision(key, '=', kv?.modRevision ?? 0)))
+      .then(...[...writes.values()].map(({ key, value }) => (value === undefined ? op.delete(key) : op.put(key, value))))
+      .commit(options);
+    if (response.succeeded) return result;
+  }
+  throw new Error('stm: gave up after too much contention');
+}

@@ -1,0 +1,70 @@
+/** Runs a function while holding a lock. */
+import { checkClient, type Bytes, type Client } from '../client.ts';
+import { LeaseExpiredError } from '../errors.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { Mutex } from './mutex.ts';
+import { isClusterOutageError, sleepBeforeOutageRetry } from '../outage.ts';
+import { Session, type WaitOptions } from './session.ts';
+
+/** The options of `withLock`. */
+export interface LockOptions extends WaitOptions {
+  /** How long others wait for the lock after its holder died, seconds. Default 10. */
+  readonly ttlSeconds?: number | undefined;
+}
+
+const lockOptions = { ...waitOptionSchema, ttlSeconds: true } as const satisfies OptionSchema<LockOptions>;
+const defaultTtlSeconds = 10;
+
+/**
+ * Waits for a lock, runs `work`, and gives up the lock, also when `work` fails. Meanwhile nobody
+ * else runs under this lock, neither in this process nor in another. If its session expires while
+ * it waits, as in a long outage, it queues again with a new one.
+ *
+ *   const total = await withLock(client, 'jobs/nightly', async (lock) => {
+ *     await report({ signal: lock.lost }); // stop when the lock is lost
+ *     await client.txn().if(lock.isOwner()).then(op.put('reports/last', 'today')).commit(); // or write only as its owner
+ *   });
+ *
+ * @returns what `work` returns
+ * @throws the error of `work`; LeaseExpiredError when the lock was lost before `work` ended:
+ * another process may have started the same work
+ */
+export async function withLock<T>(
+  client: Client,
+  name: Bytes,
+  work: (lock: Mutex) => T | Promise<T>,
+  options: LockOptions = {},
+): Promise<T> {
+  checkClient(client, 'withLock');
+  validateOptions(options, lockOptions, 'withLock');
+  if (typeof work !== 'function') throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
+  const { signal, ttlSeconds = defaultTtlSeconds } = options;
+  // Ending the lease deletes the lock's key. When no member answers, both expire by themselves.
+  const close = (session: Session): Promise<void> => session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
+  // Only the first call fails for an unreachable cluster, so that a wrong endpoint is reported.
+  let session: Session | undefined = await Session.create(client, { ttlSeconds, signal });
+  for (;;) {
+    let lock: Mutex;
+    try {
+      session ??= await Session.create(client, { ttlSeconds, signal });
+      lock = new Mutex(session, name);
+      await lock.lock({ signal });
+    } catch (error) {
+      if (session !== undefined) await close(session);
+      session = undefined;
+      signal?.throwIfAborted();
+      if (client.connection.closed || !(error instanceof LeaseExpiredError || isClusterOutageError(error))) throw error;
+      await sleepBeforeOutageRetry(signal);
+      continue;
+    }
+    try {
+      // Taken before the work, which may unlock.
+      const { lost } = lock;
+      const result = await work(lock);
+      lost.throwIfAborted();
+      return result;
+    } finally {
+      await close(session);
+    }
+  }
+}

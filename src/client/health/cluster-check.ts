@@ -1,0 +1,184 @@
+/**
+ * Checks all members of a cluster: at the given endpoints, at the client URLs that members
+ * advertise, and at the peer URLs of members that do not answer.
+ */
+import { lookup as lookupName } from 'node:dns/promises';
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { Code, RpcError } from '../../api/status.ts';
+import { type PeerPortProbe, probePeerPort } from './peer-port-probe.ts';
+import { isGrpcProxyMemberList, refetchMembersIfPartitioned, fetchMemberList, attachLeaderMemberLists } from './member-list.ts';
+import { type ClientOptions, parseEndpoint } from '../options.ts';
+import { faultTolerance } from './fault-tolerance.ts';
+import { type MemberPresence, classifyMembers } from './presence.ts';
+import { observedMemberId, didEndpointRespond, type Observation } from './observation.ts';
+import { loginToAnyMember } from '../shared-login.ts';
+import { findSuspectedSilentMembers, memberSilenceMsMax } from './silent-members.ts';
+import { canonicalEndpointAddress, type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint-probe.ts';
+
+/** Longest wait for one answer, ms. */
+const probeTimeoutMsDefault = 3_000;
+/**
+ * How long to wait for answers before the peer URLs of the other members are tried as well, ms: a
+ * machine that drops what is sent to it would take two full waits.
+ */
+const graceMs = 500;
+/** How long a missing connection between two members is given to come back, ms. */
+const reconnectMs = 1_000;
+/** Pause between two readings that show whether the leader hears a member, ms: some heartbeats. */
+const metricsSampleGapMs = 250;
+/** Maximum number of addresses that are checked; a longer list is a mistake. */
+const addressesMax = 64;
+
+const proxyStatus = {
+  code: Code.FailedPrecondition,
+  message: 'a gRPC proxy answers, and does not tell who the members are: give the endpoints of members',
+} as const;
+
+/** The options of `clusterHealth`. */
+export interface HealthOptions {
+  /** Longest wait for one answer, ms; default 3000. Two such waits may follow each other. */
+  readonly timeoutMs?: number | undefined;
+  /** The members, if already known; otherwise they are read from the endpoints. */
+  readonly members?: readonly Member[] | undefined;
+  /** Ignores answers from other clusters. Default: the cluster that the members were read from. */
+  readonly clusterId?: bigint | undefined;
+  /**
+   * Reports a missing connection also for members that were just started, and may connect soon.
+   * @internal
+   */
+  readonly withYoung?: boolean | undefined;
+  /** Looks up a host name; default: the system's resolver. @internal */
+  readonly lookup?: ProbeOptions['lookup'] | undefined;
+}
+
+/** The result of `clusterHealth`. */
+export interface ClusterHealth {
+  /** Every member of the cluster. */
+  readonly members: readonly MemberPresence[];
+  /** The leader's member id; 0 when no member knows a leader. */
+  readonly leader: bigint;
+  /**
+   * How many more voters may fail, whichever they are, before the cluster can no longer write;
+   * negative when it cannot already.
+   */
+  readonly spare: number;
+  /**
+   * Given endpoints whose answer comes from no member of this cluster, or does not say from which.
+   */
+  readonly strangers: readonly Pick<MemberPresence, 'endpoint' | 'why' | 'status'>[];
+}
+
+/**
+ * Checks the cluster without changing anything.
+ * @throws EtcdError when `members` is not given and no endpoint lists them
+ */
+export async function checkCluster(options: ClientOptions, more: HealthOptions = {}): Promise<ClusterHealth> {
+  const lookMs = more.timeoutMs ?? probeTimeoutMsDefault;
+  const { client } = await loginToAnyMember(options, lookMs);
+  const looking: ProbeOptions = { client, lookMs, lookup: more.lookup ?? lookupName };
+  const known = more.members === undefined ? await fetchMemberList(client, lookMs) : { members: more.members, clusterId: more.clusterId };
+  if (more.members === undefined && isGrpcProxyMemberList(known.members)) throw new RpcError(proxyStatus);
+  const early: EndpointProbe[] = [];
+  const beganMs = performance.now();
+  const visiting = probeAllMembers(known.members, looking, (v) => early.push(v));
+  let timer: NodeJS.Timeout | undefined;
+  await Promise.race([visiting, new Promise((resolve) => (timer = setTimeout(resolve, graceMs)))]);
+  clearTimeout(timer);
+  const ofCluster = (v: EndpointProbe): boolean => belongsToCluster(known.clusterId, v);
+  const knocking = probeSilentMembersPeerPorts(known.members, early.filter(ofCluster), looking);
+  const aged = (v: EndpointProbe): EndpointProbe => (more.withYoung === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v);
+  const visits = (await attachLeaderMemberLists((await visiting).filter(ofCluster), client, lookMs)).map(aged);
+  const now = more.members === undefined ? await refetchMembersIfPartitioned(client, known.clusterId, visits, lookMs) : undefined;
+  if (now !== undefined && memberIdsKey(now.members) !== memberIdsKey(known.members)) return checkCluster(options, { ...more, ...now });
+  const others = (await visiting).filter((v) => !ofCluster(v));
+  const knocks = await knocking;
+  const lookAgain = async (afterMs: number): Promise<EndpointProbe[]> => {
+    await new Promise((resolve) => setTimeout(resolve, afterMs));
+    const shown = visits.filter((v) => v.metrics !== undefined);
+    return (await Promise.all(shown.map((v) => probeEndpoint(v.endpoint, v.given, looking)))).map(aged);
+  };
+  const isApart = computeClusterHealth(known.members, visits, knocks).members.some((m) => m.apartFrom !== undefined);
+  let later = isApart ? await lookAgain(reconnectMs) : visits;
+  while (findSuspectedSilentMembers(known.members, visits, later).length > 0) {
+    const isLast = performance.now() - beganMs > memberSilenceMsMax;
+    later = await lookAgain(metricsSampleGapMs);
+    if (isLast) break;
+  }
+  return annotateForeignClusters(computeClusterHealth(known.members, visits, knocks, later), known.members, others);
+}
+
+/** Says of a member that does not answer whether another cluster does so in its place. */
+function annotateForeignClusters(health: ClusterHealth, members: readonly Member[], others: readonly EndpointProbe[]): ClusterHealth {
+  const explained = health.members.map((m): MemberPresence => {
+    const addresses = members.find(({ ID }) => ID === m.id)?.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false)));
+    const other = m.status === undefined ? others.find(({ address }) => addresses?.includes(address)) : undefined;
+    return other === undefined ? m : { ...m, why: `another cluster answers at ${other.endpoint}${m.why === '' ? '' : `; ${m.why}`}` };
+  });
+  return { ...health, members: explained };
+}
+
+const memberIdsKey = (members: readonly Member[]): string =>
+  members
+    .map((m) => m.ID)
+    .sort()
+    .join();
+
+/**
+ * Computes the result from answers that were already collected.
+ * @param later  answers of a moment later, as in `classifyMembers`
+ */
+export function computeClusterHealth(
+  members: readonly Member[],
+  visits: readonly (Observation & Pick<EndpointProbe, 'given'>)[],
+  knocks: readonly PeerPortProbe[],
+  later?: readonly Observation[],
+): ClusterHealth {
+  const found = classifyMembers(members, visits, knocks, later);
+  // When two members claim to be leader, the one with the newer term is right: the other has not
+  // yet learned of its replacement.
+  const newest = found
+    .flatMap(({ status, presence }) => (status === undefined || status.leader === 0n || presence === 'cut-off' ? [] : [status]))
+    .sort((a, b) => b.raftTerm - a.raftTerm);
+  const isKnown = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
+  const strangers = visits.filter((v) => v.given && didEndpointRespond(v) && !isKnown(observedMemberId(v)));
+  return {
+    members: found,
+    leader: newest[0]?.leader ?? 0n,
+    spare: faultTolerance(found),
+    strangers: strangers.map(({ endpoint, trouble, status }) => ({
+      endpoint,
+      status,
+      why: trouble?.text ?? 'it is none of the known members',
+    })),
+  };
+}
+
+function belongsToCluster(clusterId: bigint | undefined, { status }: EndpointProbe): boolean {
+  const told = status?.header?.clusterId ?? 0n;
+  return clusterId === undefined || told === 0n || told === clusterId;
+}
+
+/** @param each  receives each visit at once */
+function probeAllMembers(members: readonly Member[], looking: ProbeOptions, each: (visit: EndpointProbe) => void): Promise<EndpointProbe[]> {
+  const { endpoints, tls } = looking.client;
+  const asked = new Set<string>();
+  const isNew = (endpoint: string, secure: boolean): boolean => {
+    const address = canonicalEndpointAddress(parseEndpoint(endpoint, secure));
+    return !asked.has(address) && asked.add(address).size <= addressesMax;
+  };
+  const given = endpoints.filter((e) => isNew(e, tls !== undefined));
+  const advertised = members.flatMap((m) => m.clientURLs).filter((url) => isNew(url, false));
+  const go = async (endpoint: string, isGiven: boolean): Promise<EndpointProbe> => {
+    const found = await probeEndpoint(endpoint, isGiven, looking);
+    each(found);
+    return found;
+  };
+  return Promise.all([...given.map((e) => go(e, true)), ...advertised.map((url) => go(url, false))]);
+}
+
+/** Tries the peer URLs of members whose client URLs did not answer. */
+export function probeSilentMembersPeerPorts(members: readonly Member[], visits: readonly Observation[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
+  const met = new Set(visits.map(observedMemberId));
+  const urls = members.filter((m) => !met.has(m.ID)).flatMap((m) => m.peerURLs);
+  return Promise.all([...new Set(urls)].slice(0, addressesMax).map((url) => probePeerPort(url, looking)));
+}

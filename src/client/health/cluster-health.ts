@@ -1,0 +1,132 @@
+/**
+ * Judges a cluster's health from what its members report. The commands and the console share it.
+ */
+import { faultTolerance } from './fault-tolerance.ts';
+
+/**
+ * - `serves`: it answers and knows a leader.
+ * - `cut-off`: it answers, but knows no leader: it takes no writes, and its data may be old. Or it leads
+ *   a cluster of its own, since it was rescued or forced to go on alone while the others were away.
+ * - `refuses`: it answers, but refuses this client: login, certificate or TLS.
+ * - `unreachable`: it cannot be reached from here, but it runs: its peers are connected to it, or
+ *   its peer port accepts connections.
+ * - `unknown`: it does not answer, and nothing shows whether it runs.
+ * - `unstarted`: it was added, and has never started.
+ * - `gone`: it answers nowhere, and no peer is connected to it.
+ */
+export type Presence = 'serves' | 'cut-off' | 'refuses' | 'unreachable' | 'unknown' | 'unstarted' | 'gone';
+
+export interface MemberStatus {
+  readonly version: string;
+  readonly storageVersion: string;
+  readonly dbSize: number;
+  readonly dbSizeInUse: number;
+  readonly quota: number;
+  readonly leader: string;
+  readonly raftTerm: number;
+  readonly raftIndex: number;
+  readonly appliedIndex: number;
+  readonly errors: readonly string[];
+  readonly tookMs: number;
+}
+
+export interface MemberOverview {
+  readonly id: string;
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly learner: boolean;
+  readonly status?: MemberStatus | undefined;
+  /** Why there is no status. */
+  readonly unreachable?: string | undefined;
+  /**
+   * What `presenceOf` found. Without it, a member that answers counts as present, and one that does
+   * not as gone.
+   */
+  readonly presence?: Presence | undefined;
+  readonly takesPart?: boolean | undefined;
+  /** Ids of running members with which it has no connection. */
+  readonly apartFrom?: readonly string[] | undefined;
+}
+
+/**
+ * A problem that the console and `doctor` report. Its kind is the key under which the console finds
+ * text and remedy.
+ */
+export interface HealthFinding {
+  readonly kind:
+    | 'no-leader'
+    | 'quorum-at-risk'
+    | 'unreachable'
+    | 'cut-off'
+    | 'two-clusters'
+    | 'apart'
+    | 'no-space'
+    | 'corrupt'
+    | 'quota-near'
+    | 'fragmented'
+    | 'learner'
+    | 'versions'
+    | 'lagging'
+    | 'unstarted';
+  readonly severe: boolean;
+  readonly member?: string | undefined;
+  readonly detail?: string | undefined;
+}
+
+/** Shares and sizes from which a warning is given. */
+export const quotaWarningRatio = 0.8;
+const fragmentedRatio = 0.5;
+const fragmentedBytes = 64 * 1024 * 1024;
+/** Log entries by which a member may lag behind the leader without a warning. */
+export const raftLagWarningEntries = 5_000;
+
+/** Whether a member leads a cluster of its own, while others that list it have another leader. */
+export const leadsOwnCluster = <Id>(member: {
+  readonly id: Id;
+  readonly presence?: Presence | undefined;
+  readonly status?: { readonly leader: Id } | undefined;
+}): boolean => member.presence === 'cut-off' && member.status?.leader === member.id;
+
+export function diagnoseClusterHealth(members: readonly MemberOverview[], leader: string): readonly HealthFinding[] {
+  const findings: HealthFinding[] = [];
+  const voters = members.filter((m) => !m.learner);
+  const away = members.filter((m) => m.status === undefined && m.clientUrls.length > 0);
+  // A member whose state is unknown raises no alarm here; it is reported as unreachable.
+  const counted = voters.map(({ id, learner, apartFrom, ...m }) => {
+    return { id, learner, apartFrom, takesPart: m.presence === undefined ? m.status !== undefined : m.takesPart !== false };
+  });
+  const missing = counted.filter((m) => !m.takesPart).length;
+  const spare = faultTolerance(counted);
+  if (leader === '') findings.push({ kind: 'no-leader', severe: true });
+  else if (missing > 0 && spare <= 0) findings.push({ kind: 'quorum-at-risk', severe: true });
+  for (const m of away) {
+    // A learner has no vote that could be missing.
+    const isMissing = !m.learner && (m.presence === undefined || m.takesPart === false);
+    findings.push({ kind: 'unreachable', severe: isMissing, member: m.id, detail: m.unreachable });
+  }
+  if (leader !== '')
+    for (const m of members)
+      if (m.presence === 'cut-off')
+        findings.push({ kind: leadsOwnCluster(m) ? 'two-clusters' : 'cut-off', severe: !m.learner, member: m.id });
+  for (const { id, apartFrom = [] } of members)
+    for (const other of apartFrom) if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });
+  // A member that runs tells its client URLs only when it has caught up.
+  for (const m of members)
+    if (m.clientUrls.length === 0 && m.takesPart !== true) findings.push({ kind: 'unstarted', severe: false, member: m.id });
+  for (const m of members) if (m.learner && m.status !== undefined) findings.push({ kind: 'learner', severe: false, member: m.id });
+  const there = members.flatMap(({ id, status }) => (status === undefined ? [] : [{ id, status }]));
+  const versions = new Set(there.map(({ status }) => status.version));
+  if (versions.size > 1) findings.push({ kind: 'versions', severe: false, detail: [...versions].sort().join(', ') });
+  const ahead = Math.max(...there.map(({ status }) => status.raftIndex));
+  for (const { id, status } of there) {
+    const { dbSize, dbSizeInUse, quota } = status;
+    if (quota > 0 && dbSize > quota * quotaWarningRatio)
+      findings.push({ kind: 'quota-near', severe: dbSize >= quota, member: id, detail: `${Math.round((100 * dbSize) / quota)} %` });
+    if (dbSize > fragmentedBytes && dbSizeInUse < dbSize * fragmentedRatio)
+      findings.push({ kind: 'fragmented', severe: false, member: id, detail: `${Math.round(100 - (100 * dbSizeInUse) / dbSize)} %` });
+    const behind = ahead - status.appliedIndex;
+    if (behind > raftLagWarningEntries) findings.push({ kind: 'lagging', severe: false, member: id, detail: String(behind) });
+  }
+  return findings;
+}

@@ -1,0 +1,264 @@
+/** Checks one endpoint as a client would, and finds out why it does not serve. */
+import type { X509Certificate } from 'node:crypto';
+import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { isIP } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
+import { Maintenance } from '../../api/gen/methods.ts';
+import { Code, RpcError, formatGrpcStatus } from '../../api/status.ts';
+import { splitTcpAddress, expectedServerName, type ChannelTarget } from '../../wire/channel-options.ts';
+import { ClientTlsContext } from '../../wire/client-tls.ts';
+import { Client } from '../client.ts';
+import { etcdErrorName } from '../errors.ts';
+import { ScrapedMetrics } from './metrics-text.ts';
+import { parseEndpoint, type ClientOptions } from '../options.ts';
+
+/** Why an endpoint cannot be used. `login`: it answers, but requires a login. */
+export type ProbeFailureKind =
+  | 'unknown-name'
+  | 'refused'
+  | 'silent'
+  | 'needs-tls'
+  | 'speaks-plain'
+  | 'certificate'
+  | 'client-certificate'
+  | 'peer-port'
+  | 'not-etcd'
+  | 'failing'
+  | 'login';
+
+export interface ProbeFailure {
+  readonly kind: ProbeFailureKind;
+  readonly text: string;
+  /** An endpoint that would work instead. */
+  readonly instead?: string | undefined;
+  /** It accepts connections but never answers: the process hangs. */
+  readonly hangs?: boolean | undefined;
+  /** HTTP was answered, but a call was not. Behind a load balancer, they may have reached two members. */
+  readonly isCallUnanswered?: boolean | undefined;
+}
+
+export const isProbeUnanswered = (trouble: ProbeFailure | undefined): boolean => trouble?.hangs === true || trouble?.isCallUnanswered === true;
+
+export interface CertValidityPeriod {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+/** The result of checking one endpoint. */
+export interface EndpointProbe {
+  readonly endpoint: string;
+  /** Scheme and address in a normal form, to recognise an endpoint that is written in two ways. */
+  readonly address: string;
+  /** Empty for a unix socket. */
+  readonly host: string;
+  readonly secure: boolean;
+  /** Given by the user, rather than advertised by a member. */
+  readonly given: boolean;
+  readonly trouble?: ProbeFailure | undefined;
+  readonly status?: StatusResponse | undefined;
+  /**
+   * The least by which the member's clock differs from this machine's; absent when it sent no time.
+   */
+  readonly clockAheadMs?: number | undefined;
+  readonly certificate?: CertValidityPeriod | undefined;
+  /** Present even when the login is refused, since members serve their metrics without a login. */
+  readonly metrics?: ScrapedMetrics | undefined;
+  /** How long the member that sent the metrics has been running, by its own clock, ms. */
+  readonly upMs?: number | undefined;
+  /** Ids of the members that it knows; read of leaders only, when several members claim to be one. */
+  readonly knownMembers?: readonly bigint[] | undefined;
+}
+
+/**
+ * The longest HTTP answer that is read. The metrics of a busy member take some hundred kilobytes.
+ */
+const bodyBytesMax = 16 * 1024 * 1024;
+
+export interface ProbeOptions {
+  readonly client: ClientOptions;
+  /** Longest wait for one answer, ms. */
+  readonly lookMs: number;
+  /** Looks up a host name; rejects when it has no address. */
+  readonly lookup: (host: string) => Promise<unknown>;
+}
+
+export interface HttpProbe {
+  readonly certificate?: CertValidityPeriod | undefined;
+  readonly clockAheadMs?: number | undefined;
+  readonly code?: number | undefined;
+  readonly body?: string | undefined;
+  readonly trouble?: ProbeFailure | undefined;
+}
+
+export function certValidityPeriod(certificate: X509Certificate): CertValidityPeriod {
+  return { fromMs: Date.parse(certificate.validFrom), untilMs: Date.parse(certificate.validTo) };
+}
+
+export async function probeEndpoint(endpoint: string, given: boolean, looking: ProbeOptions): Promise<EndpointProbe> {
+  const target = parseEndpoint(endpoint, looking.client.tls !== undefined);
+  const host = target.unix ? '' : splitTcpAddress(target.address).host;
+  const about = { endpoint, address: canonicalEndpointAddress(target), host, secure: target.secure, given };
+  if (host !== '' && isIP(host) === 0 && !(await isHostResolvable(host, looking)))
+    return { ...about, trouble: { kind: 'unknown-name', text: `the name ${host} has no address` } };
+  const stop = new AbortController();
+  const status = fetchStatus(endpoint, looking, stop.signal);
+  const first = await probeHttp(target, '/metrics', looking);
+  // Nothing listens there. Without this, the call would retry until its timeout.
+  if (first.trouble?.kind === 'refused') stop.abort();
+  const answer = await status;
+  // A member that has just lost its peers holds calls back, while its metrics are from before. Read
+  // them again.
+  const isOld = first.code === 200 && answer instanceof RpcError && answer.code === Code.DeadlineExceeded;
+  const http = isOld ? await probeHttp(target, '/metrics', looking) : first;
+  const { certificate, clockAheadMs } = http;
+  const read = http.code === 200 ? new ScrapedMetrics(http.body ?? '') : undefined;
+  const metrics = read?.size === 0 ? undefined : read;
+  const startedSeconds = metrics?.sum('process_start_time_seconds');
+  const upMs = startedSeconds === undefined ? undefined : Date.now() + (clockAheadMs ?? 0) - startedSeconds * 1000;
+  const seen = { ...about, certificate, clockAheadMs, metrics, upMs };
+  if (answer instanceof Error) return { ...seen, trouble: await diagnoseProbeFailure(target, http, answer, looking) };
+  return { ...seen, status: answer };
+}
+
+/** The normal form of an endpoint's address. */
+export function canonicalEndpointAddress({ secure, address }: ChannelTarget): string {
+  return `${secure ? 'https' : 'http'}://${address}`;
+}
+
+/** Returns false only when the name certainly has no address; a slow resolver proves nothing. */
+export async function isHostResolvable(host: string, { lookup, lookMs }: ProbeOptions): Promise<boolean> {
+  let timer: NodeJS.Timeout | undefined;
+  const patience = new Promise<true>((resolve) => (timer = setTimeout(resolve, lookMs, true)));
+  const found = lookup(host).then(
+    () => true,
+    (error: NodeJS.ErrnoException) => error.code !== 'ENOTFOUND' && error.code !== 'ENODATA',
+  );
+  const has = await Promise.race([found, patience]);
+  clearTimeout(timer);
+  return has;
+}
+
+async function fetchStatus(endpoint: string, { client: options, lookMs }: ProbeOptions, signal: AbortSignal): Promise<StatusResponse | RpcError> {
+  const client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: lookMs, failFast: true });
+  try {
+    return await client.call(Maintenance.status, {}, { timeoutMs: lookMs, signal });
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    return error;
+  } finally {
+    client.close();
+  }
+}
+
+async function diagnoseProbeFailure(target: ChannelTarget, http: HttpProbe, error: RpcError, looking: ProbeOptions): Promise<ProbeFailure> {
+  const reason = etcdErrorName(error.status);
+  if (reason === 'userEmpty' || reason === 'permissionDenied' || reason === 'invalidAuthToken')
+    return { kind: 'login', text: error.message };
+  if (http.trouble?.kind === 'failing' || (!target.secure && http.trouble === undefined)) {
+    const other = await probeHttp({ ...target, secure: !target.secure }, '/version', looking);
+    if (!target.secure && other.certificate !== undefined) return { kind: 'needs-tls', text: 'it speaks TLS, and was called without' };
+    if (target.secure && other.code !== undefined) return { kind: 'speaks-plain', text: 'it speaks no TLS, and was called with' };
+  }
+  if (http.trouble !== undefined) return http.trouble;
+  const { body = '' } = await probeHttp(target, '/members', looking);
+  if (body.includes('"peerURLs"'))
+    return { kind: 'peer-port', text: 'this is the port for other members', instead: findClientUrl(target, body) };
+  if (http.code !== 200 || !(http.body ?? '').includes('etcd_'))
+    return { kind: 'not-etcd', text: 'something answers there that is no etcd' };
+  return { kind: 'failing', text: describeProbeError(error), isCallUnanswered: error.code === Code.DeadlineExceeded };
+}
+
+/**
+ * Where the member with this peer URL serves clients, by the list that members show each other; if it
+ * is known there by another URL, where any of them does.
+ */
+function findClientUrl(target: ChannelTarget, list: string): string | undefined {
+  const members = [...list.matchAll(/"peerURLs":\[([^\]]*)\][^\]]*"clientURLs":\["([^"\\]+)"/g)];
+  const urlsOf = (text = ''): string[] => text.split(',').map((url) => canonicalEndpointAddress(parseEndpoint(url.replaceAll('"', ''), false)));
+  return (members.find(([, peerUrls]) => urlsOf(peerUrls).includes(canonicalEndpointAddress(target))) ?? members[0])?.[2];
+}
+
+function describeProbeError(error: RpcError): string {
+  if (etcdErrorName(error.status) !== 'unknown') return error.message;
+  return error.code === Code.DeadlineExceeded ? 'context deadline exceeded' : formatGrpcStatus(error);
+}
+
+export function probeHttp(target: ChannelTarget, path: string, { client, lookMs }: Pick<ProbeOptions, 'client' | 'lookMs'>): Promise<HttpProbe> {
+  let tls: ClientTlsContext | undefined;
+  try {
+    tls = target.secure ? new ClientTlsContext(client.tls) : undefined;
+  } catch (error) {
+    return Promise.resolve({ trouble: classifyConnectionError(error as Error, target.secure, lookMs) });
+  }
+  const where = target.unix ? { socketPath: target.address } : splitTcpAddress(target.address);
+  // The timeout starts after the system's certificate authorities are loaded, which takes long on a
+  // busy machine.
+  const options: RequestOptions = { ...where, path, agent: false, signal: AbortSignal.timeout(lookMs) };
+  const beganMs = Date.now();
+  let certificate: CertValidityPeriod | undefined;
+  let isConnected = false;
+  return new Promise((resolve) => {
+    const failed = (error: Error): void => {
+      const trouble = classifyConnectionError(error, target.secure, lookMs);
+      resolve({ certificate, trouble: trouble.kind === 'silent' && isConnected ? { ...trouble, hangs: true } : trouble });
+    };
+    // The certificate is verified below, by the same rules as for calls.
+    const secure = { ...options, secureContext: tls?.context, rejectUnauthorized: false };
+    const request = tls === undefined ? httpRequest(options) : httpsRequest(secure);
+    request.on('error', failed);
+    request.on('socket', (socket) => {
+      socket.once('connect', () => (isConnected = true));
+      socket.once('secureConnect', () => {
+        // The legacy form of the certificate: Node returns the X509Certificate only once.
+        const shown = (socket as TLSSocket).getPeerCertificate();
+        certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
+        const fault = client.tls?.insecureSkipVerify === true ? undefined : tls?.fault(socket as TLSSocket, expectedServerName(target));
+        if (fault === undefined) return;
+        resolve({ certificate, trouble: { kind: 'certificate', text: fault.replace(/^tls: failed to verify certificate: /, '') } });
+        request.destroy();
+      });
+    });
+    request.on('response', (response) => {
+      const clockAheadMs = estimateClockSkewMs(response, beganMs, Date.now());
+      readText(response).then((body) => resolve({ certificate, clockAheadMs, code: response.statusCode, body }), failed);
+    });
+    request.end();
+  });
+}
+
+async function readText(response: IncomingMessage): Promise<string> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const part of response as AsyncIterable<Buffer>) {
+    bytes += part.length;
+    if (bytes > bodyBytesMax) throw new Error(`the answer is longer than ${bodyBytesMax} bytes`);
+    parts.push(part);
+  }
+  return Buffer.concat(parts).toString('utf8');
+}
+
+/**
+ * The `Date` header has whole seconds, and was written at some time between request and answer.
+ * Returns only the part of the difference that is certain.
+ */
+function estimateClockSkewMs({ headers }: IncomingMessage, beganMs: number, endedMs: number): number | undefined {
+  const date = Date.parse(headers.date ?? '');
+  if (Number.isNaN(date)) return undefined;
+  if (date > endedMs) return date - endedMs;
+  return date + 1000 < beganMs ? date + 1000 - beganMs : 0;
+}
+
+function classifyConnectionError(error: NodeJS.ErrnoException, secure: boolean, lookMs: number): ProbeFailure {
+  const code = error.code ?? '';
+  // For a name with several addresses, the error contains one error for each address.
+  const [first] = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [];
+  if (code === 'ECONNREFUSED' || code === 'ENOENT' || first?.code === 'ECONNREFUSED')
+    return { kind: 'refused', text: 'nothing listens there (connection refused)' };
+  if (error.name === 'AbortError' || error.name === 'TimeoutError') return { kind: 'silent', text: `no answer within ${lookMs / 1000} s` };
+  if (code === 'ETIMEDOUT' || code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return { kind: 'silent', text: `no way there (${code})` };
+  if (secure && /alert/i.test(`${code} ${error.message}`))
+    return { kind: 'client-certificate', text: 'it refuses the certificate that it was shown, or wants one' };
+  return { kind: 'failing', text: error.message };
+}

@@ -1,0 +1,92 @@
+/**
+ * Lists the members of a cluster, even if the first endpoint is cut off from the others: such a
+ * member accepts the call, but cannot check the caller's token.
+ */
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { Cluster } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { Client } from '../client.ts';
+import { hedgeAttempts } from '../hedge.ts';
+import type { ClientOptions } from '../options.ts';
+import { claimsLeadership, reportsHavingLeader, type Observation } from './observation.ts';
+
+/** How long to wait for one endpoint before the next one is asked, too, ms. */
+const hedgeDelayMs = 1000;
+
+export interface ClusterMemberList {
+  readonly members: readonly Member[];
+  readonly clusterId: bigint | undefined;
+}
+
+/** Whether a gRPC proxy answered, which lists itself, without an id, in place of the members. */
+export const isGrpcProxyMemberList = (members: readonly Pick<Member, 'ID'>[]): boolean => members.length > 0 && members.every((m) => m.ID === 0n);
+
+/**
+ * The list of a proxy is returned only if no member answers.
+ * @throws RpcError the first failure, when no endpoint answers
+ */
+export async function fetchMemberList(options: ClientOptions, timeoutMs: number): Promise<ClusterMemberList> {
+  const { endpoints } = options;
+  let failure: RpcError | undefined;
+  let ofProxy: ClusterMemberList | undefined;
+  const found = await hedgeAttempts(endpoints.length, hedgeDelayMs, async (i, signal): Promise<ClusterMemberList | undefined> => {
+    const client = new Client({ ...options, endpoints: endpoints.slice(i, i + 1), connectTimeoutMs: timeoutMs, failFast: true });
+    try {
+      const { members, header } = await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs, signal });
+      const known = { members, clusterId: header?.clusterId };
+      if (!isGrpcProxyMemberList(members)) return known;
+      ofProxy ??= known;
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      failure ??= error;
+      return undefined;
+    } finally {
+      client.close();
+    }
+  });
+  const known = found ?? ofProxy;
+  if (known !== undefined) return known;
+  throw failure ?? new Error('no endpoint is given');
+}
+
+/**
+ * Lists the members once more if one that was visited is cut off: the first list may be from that
+ * one, which has not heard of later changes. Undefined when none is, or nobody else of the cluster answers.
+ */
+export async function refetchMembersIfPartitioned(
+  options: ClientOptions,
+  clusterId: bigint | undefined,
+  visits: readonly Pick<Observation, 'endpoint' | 'status' | 'metrics'>[],
+  timeoutMs: number,
+): Promise<ClusterMemberList | undefined> {
+  const informed = visits.filter((v) => reportsHavingLeader(v) === true);
+  if (informed.length === 0 || !visits.some((v) => reportsHavingLeader(v) === false)) return undefined;
+  try {
+    const now = await fetchMemberList({ ...options, endpoints: informed.map((v) => v.endpoint) }, timeoutMs);
+    return now.clusterId === clusterId ? now : undefined;
+  } catch (error) {
+    if (error instanceof RpcError) return undefined;
+    throw error;
+  }
+}
+
+/** Asks each leader for the members that it knows, if there are several leaders: they may lead different clusters. */
+export async function attachLeaderMemberLists<T extends Pick<Observation, 'endpoint' | 'status'>>(
+  visits: readonly T[],
+  options: ClientOptions,
+  timeoutMs: number,
+): Promise<readonly (T & Pick<Observation, 'knownMembers'>)[]> {
+  if (new Set(visits.filter(claimsLeadership).map(({ status }) => status?.leader)).size < 2) return visits;
+  const ask = async (visit: T): Promise<T & Pick<Observation, 'knownMembers'>> => {
+    if (!claimsLeadership(visit)) return visit;
+    try {
+      const { members } = await fetchMemberList({ ...options, endpoints: [visit.endpoint] }, timeoutMs);
+      return { ...visit, knownMembers: members.map((m) => m.ID) };
+    } catch (error) {
+      if (error instanceof RpcError) return visit;
+      throw error;
+    }
+  };
+  return Promise.all(visits.map(ask));
+}

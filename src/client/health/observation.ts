@@ -1,0 +1,43 @@
+/** What was seen at one endpoint, and of which member it tells. */
+import type { ScrapedMetrics } from './metrics-text.ts';
+import type { EndpointProbe } from './endpoint-probe.ts';
+
+export type Observation = Pick<EndpointProbe, 'endpoint' | 'address' | 'status' | 'metrics' | 'trouble' | 'upMs' | 'knownMembers'>;
+
+/** Failures in which nothing answered. All other failures were reported by a running member. */
+const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name']);
+export const didEndpointRespond = ({ status, trouble }: Pick<EndpointProbe, 'status' | 'trouble'>): boolean =>
+  status !== undefined || (trouble !== undefined && !noResponseKinds.has(trouble.kind));
+
+/** The id of the member at an endpoint. Its metrics show it even when the login is refused. */
+export function observedMemberId({ status, metrics }: Pick<EndpointProbe, 'status' | 'metrics'>): bigint | undefined {
+  return status?.header === undefined ? memberIdFromMetrics(metrics) : status.header.memberId;
+}
+
+/** The member that the metrics come from. Behind a load balancer, another one may have sent the status. */
+export function memberIdFromMetrics(metrics: ScrapedMetrics | undefined): bigint | undefined {
+  const [, id] = /server_id="([0-9a-f]+)"/.exec(metrics?.all('etcd_server_id')[0]?.labels ?? '') ?? [];
+  return id === undefined ? undefined : BigInt(`0x${id}`);
+}
+
+/** Whether the member says that it is the leader itself. */
+export const claimsLeadership = ({ status }: Pick<EndpointProbe, 'status'>): boolean =>
+  status !== undefined && status.leader !== 0n && status.leader === status.header?.memberId;
+
+/** Undefined when the member does not tell. */
+export function reportsHavingLeader({ status, metrics }: Pick<Observation, 'status' | 'metrics'>): boolean | undefined {
+  if (status !== undefined) return status.leader !== 0n;
+  const leader = metrics?.sum('etcd_server_has_leader');
+  return leader === undefined ? undefined : leader > 0;
+}
+
+/** The metrics, if they come from the member that sent the status. */
+export function metricsIfSameMember({ status, metrics }: Pick<EndpointProbe, 'status' | 'metrics'>): ScrapedMetrics | undefined {
+  return (memberIdFromMetrics(metrics) ?? observedMemberId({ status })) === observedMemberId({ status }) ? metrics : undefined;
+}
+
+/** How long two members need to connect with each other after a start, ms; a busy machine included. */
+const connectMs = 10_000;
+
+/** Whether the member had the time to connect with all others. */
+export const hadTimeToConnectPeers = ({ upMs }: Pick<Observation, 'upMs'>): boolean => upMs !== undefined && upMs > connectMs;

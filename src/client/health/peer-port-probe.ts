@@ -1,0 +1,97 @@
+/**
+ * Connects to a member's peer URL. That needs no login, and works even where the member's client
+ * URLs cannot be reached.
+ */
+import { connect as connectTcp, isIP } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { splitTcpAddress } from '../../wire/channel-options.ts';
+import { ClientTlsContext } from '../../wire/client-tls.ts';
+import { parseEndpoint } from '../options.ts';
+import { isHostResolvable, type ProbeOptions, type CertValidityPeriod } from './endpoint-probe.ts';
+
+export interface PeerPortProbe {
+  readonly url: string;
+  /**
+   * `open`: connections are accepted. `closed`: the machine answers that nothing listens there.
+   * `silent`: no answer, because the machine is off or cannot be reached from here. `unclear`: it
+   * could not be tried, because the name has no address here, or because this machine itself has no
+   * network.
+   */
+  readonly door: 'open' | 'closed' | 'silent' | 'unclear';
+  /** Why the port is not open. */
+  readonly why: string;
+  /** The certificate that the member presented, with TLS. */
+  readonly certificate?: CertValidityPeriod | undefined;
+}
+
+const closed: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'nothing listens there (connection refused)',
+  ENOENT: 'no socket there',
+};
+/** Errors after which nobody knows whether the machine runs: a firewall causes these, too. */
+const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
+  ETIMEDOUT: 'no answer',
+  EHOSTUNREACH: 'no route there',
+  EHOSTDOWN: 'no route there',
+};
+
+/**
+ * What a failed connection says. A name may have several addresses, and this machine no network for
+ * some of them: then the others count.
+ */
+export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortProbe, 'door' | 'why'> {
+  const errors = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [error];
+  for (const [door, reasons] of [
+    ['closed', closed],
+    ['silent', inconclusiveErrorCodes],
+  ] as const) {
+    const why = errors.flatMap(({ code = '' }) => reasons[code] ?? [])[0];
+    if (why !== undefined) return { door, why };
+  }
+  const [first = error] = errors;
+  return { door: 'unclear', why: first.code === 'ENETUNREACH' ? 'this machine has no network that leads there' : first.message };
+}
+
+export async function probePeerPort(url: string, looking: ProbeOptions): Promise<PeerPortProbe> {
+  const target = parseEndpoint(url, false);
+  const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
+  if ('host' in where && isIP(where.host) === 0 && !(await isHostResolvable(where.host, looking)))
+    return { url, door: 'unclear', why: `the name ${where.host} has no address here` };
+  return new Promise((resolve) => {
+    let isOpen = false;
+    let certificate: CertValidityPeriod | undefined;
+    const finish = (door: PeerPortProbe['door'], why: string): void => {
+      clearTimeout(timer);
+      socket.destroy();
+      resolve({ url, door, why, certificate });
+    };
+    const timer = setTimeout(() => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'), looking.lookMs);
+    const socket = target.secure
+      ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(looking) }, () => {
+          // The legacy form of the certificate: Node returns the X509Certificate only once.
+          const shown = (socket as ReturnType<typeof connectTls>).getPeerCertificate();
+          certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
+          finish('open', '');
+        })
+      : connectTcp(where);
+    // `connect` comes before the TLS handshake: a member that rejects our certificate is running,
+    // too.
+    socket.on('connect', () => {
+      isOpen = true;
+      if (!target.secure) finish('open', '');
+    });
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      const { door, why } = isOpen ? ({ door: 'open', why: '' } as const) : portStateFromError(error);
+      finish(door, why);
+    });
+  });
+}
+
+/** Presents the client's certificate if it has one, since members log every handshake without. */
+function probeTlsContext({ client }: ProbeOptions): { secureContext?: ClientTlsContext['context'] } {
+  try {
+    return { secureContext: new ClientTlsContext({ cert: client.tls?.cert, key: client.tls?.key, insecureSkipVerify: true }).context };
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * The interface below a client: a `Connection`, or a layer over one that changes requests and
+ * answers (namespace, ordering, leasing). All parts of the client library use it, so that a layer
+ * affects reads, writes, watches, leases, locks and elections alike.
+ */
+import type { MethodDef } from '../../api/gen/methods.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import type { CallOptions, ClientStream } from '../../wire/channel.ts';
+import type { BalancerEndpoint } from '../balancer.ts';
+import type { LeaseClock } from '../options.ts';
+
+/** Carries the calls of a client: its connection, or a layer that changes them. */
+export interface CallLayer {
+  /** The endpoints in use. */
+  endpoints: readonly string[];
+  /** A unary call with failover. @throws EtcdError */
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res>;
+  /** Opens a stream on some endpoint. The caller must reopen it after a failure. @internal */
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }>;
+  /**
+   * Reports that a stream failed, so that the next one uses another endpoint.
+   * @param hangs  the member gives no sign of life, although its connection is still open
+   * @internal
+   */
+  streamFailed(slot: BalancerEndpoint, hangs?: boolean): void;
+  /**
+   * The etcd version of the member behind a stream. Absent where the member is part of this program.
+   * @throws RpcError
+   * @internal
+   */
+  readonly versionOf?: ((slot: BalancerEndpoint, options: CallOptions) => Promise<string>) | undefined;
+  /** Logs in now rather than with the first call. @throws EtcdError */
+  login(timeoutMs: number): Promise<void>;
+  /**
+   * Discards the token, so that the next call or stream logs in again. Returns false without
+   * credentials, when a retry would fail the same way.
+   */
+  forgetToken(): boolean;
+  /** How long a new call or watch looks for a reachable member; without it, forever. */
+  readonly reachTimeoutMs?: number | undefined;
+  /** Whether the server should send large event batches in fragments. */
+  readonly wantsFragments?: boolean | undefined;
+  /**
+   * Whether the metadata of its calls says what a member does that knows no leader (`hasleader`).
+   */
+  readonly choosesLeader?: boolean | undefined;
+  /** The time by which leases are renewed; default: the real one. @internal */
+  readonly leaseClock?: LeaseClock | undefined;
+  /** Whether `close` was called. */
+  readonly closed: boolean;
+  /** Ends all calls and closes the connections. */
+  close(): void;
+}
+
+/**
+ * A layer that changes nothing: the base class of those that do. Closing it closes the layer below,
+ * too.
+ */
+export abstract class PassThroughLayer implements CallLayer {
+  protected readonly below: CallLayer;
+
+  constructor(below: CallLayer) {
+    this.below = below;
+  }
+
+  get endpoints(): readonly string[] {
+    return this.below.endpoints;
+  }
+
+  set endpoints(endpoints: readonly string[]) {
+    this.below.endpoints = endpoints;
+  }
+
+  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+    return this.below.call(method, request, options);
+  }
+
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
+    return this.below.stream(method, options);
+  }
+
+  streamFailed(slot: BalancerEndpoint, hangs?: boolean): void {
+    this.below.streamFailed(slot, hangs);
+  }
+
+  /** @internal */
+  get versionOf(): CallLayer['versionOf'] {
+    return this.below.versionOf;
+  }
+
+  login(timeoutMs: number): Promise<void> {
+    return this.below.login(timeoutMs);
+  }
+
+  forgetToken(): boolean {
+    return this.below.forgetToken();
+  }
+
+  get reachTimeoutMs(): number | undefined {
+    return this.below.reachTimeoutMs;
+  }
+
+  get wantsFragments(): boolean | undefined {
+    return this.below.wantsFragments;
+  }
+
+  get choosesLeader(): boolean | undefined {
+    return this.below.choosesLeader;
+  }
+
+  /** @internal */
+  get leaseClock(): LeaseClock | undefined {
+    return this.below.leaseClock;
+  }
+
+  get closed(): boolean {
+    return this.below.closed;
+  }
+
+  close(): void {
+    this.below.close();
+  }
+}

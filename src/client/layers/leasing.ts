@@ -1,0 +1,523 @@
+/**
+ * Linearizable reads without a round trip. The client takes ownership of a key that it reads, and
+ * answers further reads from memory for as long as it owns the key. Before a key is written, its
+ * owner has to give it up, so all writers must use the same leasing prefix.
+ *
+ * The key `PREFIX + key` marks the owner: it is attached to the lease of the owner's session.
+ * Another client that wants to write `key` stores the value `REVOKE` there and waits until the
+ * owner deletes the mark. The layout is that of etcd's leasing package, so programs with either
+ * library can share a prefix. Ranges, reads at a revision, transactions and other requests go to
+ * the members; what they write follows the same rule.
+ */
+import {
+  type Compare,
+  type DeleteRangeRequest,
+  type PutRequest,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResponseHeader,
+  type TxnRequest,
+  type TxnResponse,
+  Compare_CompareResult as CompareResult,
+  Compare_CompareTarget as CompareTarget,
+} from '../../api/gen/etcdserverpb.ts';
+import { KV, type MethodDef } from '../../api/gen/methods.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import { errors, RpcError } from '../../api/status.ts';
+import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import { argumentToBytes, checkClient, Client, type Bytes } from '../client.ts';
+import { Session } from '../concurrency/session.ts';
+import { sleep } from '../connection.ts';
+import { EtcdError } from '../errors.ts';
+import { type CallLayer, PassThroughLayer } from './layer.ts';
+import { combineAbortSignals } from '../signals.ts';
+import type { Watcher } from '../watch.ts';
+import { responseRevision } from '../revision.ts';
+
+/** Maximum number of keys owned at a time: each costs a watch here, and a key in the store. */
+const ownedMax = 4096;
+/**
+ * How long a key is not taken again after another client wanted it, as in etcd's client: it is
+ * probably being written.
+ */
+const reacquireCooldownMs = 2000;
+/**
+ * TTL of the session that owns the keys: writers may have to wait this long for an owner that died.
+ */
+const sessionTtlSeconds = 60;
+const revokeMarker = 'REVOKE';
+/** The longest time that Node's timers accept. */
+const timerMsMax = 2 ** 31 - 1;
+
+interface OwnedKey {
+  /** The create revision of the leasing key. */
+  readonly revision: number;
+  readonly watcher: Watcher;
+  /** Undefined: the key does not exist. */
+  kv: KeyValue | undefined;
+  /**
+   * The number of this client's unfinished writes to the key. Until they end, its content is
+   * unknown.
+   */
+  changing: number;
+  /** A write of this client ended without a known result: read the key again. */
+  stale: boolean;
+}
+
+interface PendingAcquisition {
+  readonly id: string;
+  spoiled: boolean;
+}
+
+export class LeasingLayer extends PassThroughLayer {
+  readonly #prefix: Uint8Array;
+  readonly #client: Client;
+  readonly #owned = new Map<string, OwnedKey>();
+  /**
+   * Keys that are being taken. A write by this client meanwhile makes the value just read useless.
+   */
+  readonly #acquiring = new Set<PendingAcquisition>();
+  /** From a key to the time when it may be taken again. */
+  readonly #cooldowns = new Map<string, number>();
+  #session: Promise<Session> | undefined;
+  /** The session that owns the keys, once it exists. */
+  #owner: Session | undefined;
+  #header: ResponseHeader | undefined;
+  #released = false;
+
+  constructor(below: CallLayer, prefix: Bytes) {
+    super(below);
+    this.#prefix = argumentToBytes(prefix, 'prefix');
+    this.#client = new Client(below);
+  }
+
+  /** The number of keys that are answered from memory. */
+  get ownedKeys(): number {
+    return this.#owned.size;
+  }
+
+  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+    const answer = await this.#dispatch(method.path, request, options);
+    if (answer === undefined) return this.below.call(method, request, options);
+    return answer as Res;
+  }
+
+  /** Gives up all keys. */
+  async release(): Promise<void> {
+    this.#released = true;
+    this.#forgetAll();
+    const session = await this.#session?.catch(() => undefined);
+    await session?.close().catch(() => undefined);
+  }
+
+  async #dispatch(path: string, request: unknown, options: CallOptions | undefined): Promise<unknown> {
+    switch (path) {
+      case KV.range.path:
+        return this.#range(request as MessageInit<RangeRequest>, options);
+      case KV.put.path: {
+        const put = request as MessageInit<PutRequest>;
+        const txn = await this.#write({ success: [{ requestPut: put }] }, options, (id, owned, revision) =>
+          this.#afterPut(put, id, owned, revision),
+        );
+        return { ...txn.responses[0]?.responsePut, header: txn.header };
+      }
+      case KV.deleteRange.path: {
+        const del = request as MessageInit<DeleteRangeRequest>;
+        const txn = await this.#write({ success: [{ requestDeleteRange: del }] }, options, (_, owned) => {
+          owned.kv = undefined;
+          owned.stale = false;
+        });
+        return { ...txn.responses[0]?.responseDeleteRange, header: txn.header };
+      }
+      case KV.txn.path:
+        return txnWriteSpans(request as MessageInit<TxnRequest>).length === 0 ? undefined : this.#write(request as MessageInit<TxnRequest>, options);
+      default:
+        return undefined;
+    }
+  }
+
+  // ---- reads
+
+  async #range(r: MessageInit<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
+    const { key } = r;
+    if (key === undefined || key.length === 0 || !isPlainGet(r)) return undefined;
+    const id = bytesToLatin1(key);
+    // A process that was paused may ask before its timers have noticed that the session is over.
+    const owned = this.#owner?.lost.aborted === false ? this.#owned.get(id) : undefined;
+    if (owned !== undefined && owned.changing === 0 && !owned.stale) return this.#responseFromCache(owned, r);
+    if (r.serializable === true || this.#released || owned?.changing) return undefined;
+    if (owned === undefined && (this.#owned.size >= ownedMax || this.#isCoolingDown(id))) return undefined;
+    return this.#acquire(id, copyBytes(key), r, options);
+  }
+
+  #responseFromCache(owned: OwnedKey, r: MessageInit<RangeRequest>): RangeResponse {
+    const { kv } = owned;
+    const header = this.#header === undefined ? undefined : { ...this.#header };
+    const count = kv === undefined ? 0 : 1;
+    if (kv === undefined || r.countOnly === true) return { header, kvs: [], more: false, count };
+    return { header, kvs: [{ ...kv, value: r.keysOnly === true ? emptyBytes : kv.value }], more: false, count };
+  }
+
+  #isCoolingDown(id: string): boolean {
+    const until = this.#cooldowns.get(id);
+    if (until === undefined) return false;
+    if (performance.now() < until) return true;
+    this.#cooldowns.delete(id);
+    return false;
+  }
+
+  async #acquire(id: string, key: Uint8Array, r: MessageInit<RangeRequest>, options: CallOptions | undefined): Promise<RangeResponse | undefined> {
+    const taking = { id, spoiled: false };
+    this.#acquiring.add(taking);
+    try {
+      return await this.#take(taking, key, r, withSharedTimeout(options));
+    } finally {
+      this.#acquiring.delete(taking);
+    }
+  }
+
+  /** Reads the key in one transaction that also takes ownership, or finds the present owner. */
+  async #take(taking: PendingAcquisition, key: Uint8Array, r: MessageInit<RangeRequest>, left: () => CallOptions): Promise<RangeResponse | undefined> {
+    const session = await awaitWithTimeout(this.#currentSession(), left());
+    const leasingKey = this.#leasingKey(key);
+    const txn = await this.below
+      .call(
+        KV.txn,
+        {
+          // Not a key that has a lease: it could be deleted without its owner being asked.
+          compare: [
+            { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.EQUAL, createRevision: 0 },
+            { key, target: CompareTarget.LEASE, result: CompareResult.EQUAL, lease: 0n },
+          ],
+          success: [{ requestRange: { key } }, { requestPut: { key: leasingKey, lease: session.lease } }],
+          failure: [{ requestRange: { key } }, { requestRange: { key: leasingKey } }],
+        },
+        left(),
+      )
+      .catch((error: unknown) => {
+        // The session is lost and will soon notice. Until then, the members answer.
+        if (error instanceof EtcdError && error.reason === 'leaseNotFound') return undefined;
+        throw error;
+      });
+    if (txn === undefined) return undefined;
+    this.#recordHeader(txn.header);
+    const found = txn.responses[0]?.responseRange;
+    if (found === undefined) return undefined;
+    const revision = responseRevision(txn);
+    const holder = txn.responses[1]?.responseRange?.kvs[0];
+    const mine = txn.succeeded || (holder !== undefined && holder.lease === session.lease && utf8Text(holder.value) !== revokeMarker);
+    const created = txn.succeeded ? revision : (holder?.createRevision ?? 0);
+    const current = this.#owned.get(taking.id);
+    if (taking.spoiled) {
+      if (txn.succeeded && current === undefined) this.#releaseKey(key, revision + 1);
+    } else if (mine && !session.lost.aborted && !this.#released && (found.kvs[0]?.lease ?? 0n) === 0n) {
+      const kv = found.kvs[0] === undefined ? undefined : copyKeyValue(found.kvs[0]);
+      if (current === undefined) this.#own(taking.id, key, created, kv);
+      else {
+        current.kv = kv;
+        current.stale = false;
+      }
+    }
+    const kvs = found.kvs.map((kv) => (r.keysOnly === true ? { ...kv, value: emptyBytes } : kv));
+    return { ...found, header: txn.header, kvs: r.countOnly === true ? [] : kvs };
+  }
+
+  #own(id: string, key: Uint8Array, created: number, kv: KeyValue | undefined): void {
+    const watcher = this.#client.watch(this.#leasingKey(key), { startRevision: created + 1 });
+    const owned: OwnedKey = { revision: created, watcher, kv, changing: 0, stale: false };
+    this.#owned.set(id, owned);
+    watcher.onBatch = ({ events }) => {
+      for (const e of events) {
+        if (e.type === 1) this.#lose(id, owned);
+        else if (e.kv !== undefined && utf8Text(e.kv.value) === revokeMarker) {
+          this.#lose(id, owned);
+          this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
+          this.#releaseKey(key, e.kv.modRevision);
+        }
+      }
+    };
+    // The watch ended, so later changes would go unnoticed: forget the cached value.
+    watcher.onEnd = () => this.#lose(id, owned);
+  }
+
+  #releaseKey(key: Uint8Array, revision: number): void {
+    const leasingKey = this.#leasingKey(key);
+    void this.below
+      .call(KV.txn, {
+        compare: [{ key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.LESS, createRevision: revision }],
+        success: [{ requestDeleteRange: { key: leasingKey } }],
+      })
+      .catch(() => {
+        // No member answered. The writer is waiting and asks again when nothing happens, so try
+        // again.
+        if (!this.#released && !this.below.closed) setTimeout(() => this.#releaseKey(key, revision), 200).unref();
+      });
+  }
+
+  #lose(id: string, owned: OwnedKey): void {
+    if (this.#owned.get(id) !== owned) return;
+    this.#owned.delete(id);
+    owned.watcher.onEnd = undefined;
+    owned.watcher.cancel();
+  }
+
+  #forgetAll(): void {
+    for (const [id, owned] of [...this.#owned]) this.#lose(id, owned);
+  }
+
+  // ---- writes
+
+  /**
+   * Sends the request as a transaction that succeeds only if nobody else owns the written keys.
+   * Until then, asks the owners to give them up.
+   */
+  async #write(
+    request: MessageInit<TxnRequest>,
+    options: CallOptions | undefined,
+    after?: (id: string, owned: OwnedKey, revision: number) => void,
+  ): Promise<TxnResponse> {
+    const spans = txnWriteSpans(request);
+    const left = withSharedTimeout(options);
+    for (;;) {
+      const touched = this.#ownedIn(spans);
+      for (const [, owned] of touched) owned.changing++;
+      for (const t of this.#acquiring) if (spans.some((s) => isKeyInSpan(t.id, s))) t.spoiled = true;
+      let outcome: TxnResponse;
+      let certain = false;
+      /** Cached values that only this write may have changed. */
+      const known: [string, OwnedKey][] = [];
+      try {
+        outcome = await this.below.call(
+          KV.txn,
+          {
+            compare: spans.map((s) => this.#unownedCondition(s)),
+            success: [{ requestTxn: request }],
+            failure: spans.map((s) => ({ requestRange: this.#leasingSpan(s) })),
+          },
+          left(),
+        );
+        certain = true;
+      } finally {
+        for (const [id, owned] of touched) {
+          if (owned.changing === 1 && !owned.stale) known.push([id, owned]);
+          owned.changing--;
+          owned.stale = true;
+          // Without an answer, it is unknown whether the write was done, so the cached values are,
+          // too.
+          if (!certain) this.#lose(id, owned);
+        }
+      }
+      this.#recordHeader(outcome.header);
+      const inner = outcome.responses[0]?.responseTxn;
+      if (inner !== undefined) {
+        for (const [id, owned] of known) after?.(id, owned, responseRevision(outcome));
+        return { ...inner, header: outcome.header };
+      }
+      await this.#revoke(outcome, spans, left);
+    }
+  }
+
+  /**
+   * The condition that a write needs. For one key: nobody has taken it since this client did. For a
+   * range: nobody owns a key in it, not even this client, since a comparison cannot tell owners
+   * apart.
+   */
+  #unownedCondition({ key, end }: KeySpan): MessageInit<Compare> {
+    const owned = end.length === 0 ? this.#owned.get(bytesToLatin1(key)) : undefined;
+    return {
+      ...this.#leasingSpan({ key, end }),
+      target: CompareTarget.CREATE,
+      result: CompareResult.LESS,
+      createRevision: (owned?.revision ?? 0) + 1,
+    };
+  }
+
+  #ownedIn(spans: readonly KeySpan[]): [string, OwnedKey][] {
+    const out: [string, OwnedKey][] = [];
+    for (const span of spans) {
+      const ids = span.end.length === 0 ? [bytesToLatin1(span.key)] : [...this.#owned.keys()].filter((id) => isKeyInSpan(id, span));
+      for (const id of ids) {
+        const owned = this.#owned.get(id);
+        if (owned !== undefined) out.push([id, owned]);
+      }
+    }
+    return out;
+  }
+
+  /**
+   * Asks the owners of the keys in a refused write to give them up, and waits for that. Gives up
+   * this client's own keys where the write covers a range.
+   */
+  async #revoke(refused: TxnResponse, spans: readonly KeySpan[], left: () => CallOptions): Promise<void> {
+    const session = await this.#session;
+    for (const [i, { responseRange }] of refused.responses.entries()) {
+      const isRange = (spans[i]?.end.length ?? 0) > 0;
+      for (const holder of responseRange?.kvs ?? []) {
+        const leasingKey = holder.key;
+        const own = holder.lease === session?.lease;
+        const id = bytesToLatin1(leasingKey.subarray(this.#prefix.length));
+        const owned = this.#owned.get(id);
+        if (own && owned !== undefined) {
+          if (!isRange) continue;
+          this.#lose(id, owned);
+          this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
+        }
+        const asked = await this.below.call(
+          KV.txn,
+          {
+            compare: [
+              { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.EQUAL, createRevision: holder.createRevision },
+            ],
+            success: own
+              ? [{ requestDeleteRange: { key: leasingKey } }]
+              : [{ requestPut: { key: leasingKey, value: utf8Bytes(revokeMarker), ignoreLease: true } }],
+          },
+          left(),
+        );
+        if (asked.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(asked) + 1, left());
+      }
+    }
+  }
+
+  async #waitDeleted(leasingKey: Uint8Array, startRevision: number, { timeoutMs, signal }: CallOptions): Promise<void> {
+    const watcher = this.#client.watch(leasingKey, { startRevision, noPut: true, signal });
+    const timer = timeoutMs === undefined ? undefined : setTimeout(() => watcher.cancel(), timeoutMs);
+    try {
+      for await (const { events } of watcher) if (events.length > 0) return;
+      signal?.throwIfAborted();
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  #afterPut(
+    { key = emptyBytes, value = emptyBytes, lease = 0n, ...kept }: MessageInit<PutRequest>,
+    id: string,
+    owned: OwnedKey,
+    revision: number,
+  ): void {
+    if (lease !== 0n) {
+      // The key has a lease, and could be deleted without notice.
+      this.#lose(id, owned);
+      this.#releaseKey(key, revision + 1);
+    } else if (kept.ignoreValue !== true && kept.ignoreLease !== true) {
+      // Only a complete pair can be cached. If the write kept the old value or lease, read the key
+      // again.
+      const { createRevision = revision, version = 0 } = owned.kv ?? {};
+      owned.kv = { key: copyBytes(key), value: copyBytes(value), createRevision, modRevision: revision, version: version + 1, lease };
+      owned.stale = false;
+    }
+  }
+
+  // ---- other methods
+
+  #recordHeader(header: ResponseHeader | undefined): void {
+    if (header !== undefined && header.revision >= responseRevision({ header: this.#header })) this.#header = { ...header };
+  }
+
+  #leasingKey(key: Uint8Array): Uint8Array {
+    return Buffer.concat([this.#prefix, key]);
+  }
+
+  /** The leasing keys for a span. An open end becomes the end of the prefix. */
+  #leasingSpan({ key, end }: KeySpan): { key: Uint8Array; rangeEnd: Uint8Array } {
+    let rangeEnd: Uint8Array = emptyBytes;
+    if (isUnboundedRangeEnd(end)) rangeEnd = Buffer.concat([this.#prefix, new Uint8Array(64).fill(0xff)]);
+    else if (end.length > 0) rangeEnd = this.#leasingKey(end);
+    return { key: this.#leasingKey(key), rangeEnd };
+  }
+
+  #currentSession(): Promise<Session> {
+    this.#session ??= Session.create(this.#client, { ttlSeconds: sessionTtlSeconds }).then(
+      (session) => {
+        this.#owner = session;
+        const gone = (): void => {
+          this.#session = undefined;
+          this.#forgetAll();
+        };
+        if (session.lost.aborted) gone();
+        else session.lost.addEventListener('abort', gone);
+        return session;
+      },
+      (error: unknown) => {
+        this.#session = undefined;
+        throw error;
+      },
+    );
+    return this.#session;
+  }
+}
+
+/** Options for several calls that share one timeout. @throws EtcdError when it has passed */
+function withSharedTimeout(options: CallOptions = {}): () => CallOptions {
+  if (options.timeoutMs === undefined) return () => options;
+  const end = performance.now() + options.timeoutMs;
+  return () => {
+    const timeoutMs = end - performance.now();
+    if (timeoutMs <= 0) throw new EtcdError(new RpcError(errors.contextDeadlineExceeded), '');
+    return { ...options, timeoutMs };
+  };
+}
+
+/**
+ * Waits for a promise that several callers share, until this caller's timeout. @throws EtcdError
+ */
+function awaitWithTimeout<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
+  const stop = new AbortController();
+  const both = combineAbortSignals(signal, stop.signal);
+  const time = sleep(timeoutMs ?? timerMsMax, both.signal);
+  const late = time.then(
+    () => Promise.reject(new EtcdError(new RpcError(errors.contextDeadlineExceeded), '')),
+    (error: RpcError) => Promise.reject(new EtcdError(error, '', signal?.reason)),
+  );
+  return Promise.race([shared, late]).finally(() => stop.abort());
+}
+
+interface KeySpan {
+  readonly key: Uint8Array;
+  /** Empty for a single key. */
+  readonly end: Uint8Array;
+}
+
+/** Whether a key, as latin1, lies in a span. */
+function isKeyInSpan(id: string, { key, end }: KeySpan): boolean {
+  const from = bytesToLatin1(key);
+  if (end.length === 0) return id === from;
+  return id >= from && (isUnboundedRangeEnd(end) || id < bytesToLatin1(end));
+}
+
+/** Whether the request is a plain read of one key's current value. */
+function isPlainGet(r: MessageInit<RangeRequest>): boolean {
+  const { rangeEnd, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = r;
+  return ![rangeEnd?.length, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some(Boolean);
+}
+
+/** The spans that a transaction may write, in either branch. */
+function txnWriteSpans(txn: MessageInit<TxnRequest>): KeySpan[] {
+  const out: KeySpan[] = [];
+  const walk = (o: MessageInit<RequestOp>): void => {
+    if (o.requestPut !== undefined) out.push({ key: o.requestPut.key ?? emptyBytes, end: emptyBytes });
+    else if (o.requestDeleteRange !== undefined)
+      out.push({ key: o.requestDeleteRange.key ?? emptyBytes, end: o.requestDeleteRange.rangeEnd ?? emptyBytes });
+    else if (o.requestTxn !== undefined) out.push(...txnWriteSpans(o.requestTxn));
+  };
+  for (const o of [...(txn.success ?? []), ...(txn.failure ?? [])]) walk(o);
+  return out;
+}
+
+/** Copies a pair, so that the cache does not keep the whole answer in memory. */
+function copyKeyValue(kv: KeyValue): KeyValue {
+  return { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) };
+}
+
+/**
+ * A client that answers reads of the keys it owns from memory. All programs that write these keys
+ * must use the same `prefix`.
+ */
+export function withLeasing(client: Client, prefix: Bytes): Client & { readonly connection: LeasingLayer } {
+  checkClient(client, 'withLeasing');
+  return new Client(new LeasingLayer(client.connection, prefix)) as Client & { readonly connection: LeasingLayer };
+}

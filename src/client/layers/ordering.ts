@@ -1,0 +1,67 @@
+/**
+ * Reads that never go back in time. A member that lags may answer a serializable read with old
+ * data; this layer discards an answer that is older than one already seen, and asks other members.
+ */
+import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import { KV, type MethodDef } from '../../api/gen/methods.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import { checkClient, Client } from '../client.ts';
+import { sleep } from '../connection.ts';
+import { PassThroughLayer } from './layer.ts';
+import { responseRevision } from '../revision.ts';
+
+/** Attempts per endpoint before a read fails, as in etcd's client. */
+const triesPerEndpoint = 5;
+/** Pause after all endpoints were asked, so that a lagging member can catch up. */
+const pauseMs = 20;
+
+/** No member has reached a revision that this client has already seen. */
+export class OrderViolationError extends Error {
+  /** Always `order-violation`. */
+  readonly code = 'order-violation';
+
+  constructor() {
+    super('etcdclient: no cluster members have a revision higher than the previously received revision');
+  }
+}
+
+const orderCheckedPaths = new Set([KV.range.path, KV.txn.path]);
+const revisionTrackedPaths = new Set([KV.put.path, KV.deleteRange.path, ...orderCheckedPaths]);
+
+export class OrderingLayer extends PassThroughLayer {
+  #seen = 0;
+
+  /** The highest revision seen. */
+  get revision(): number {
+    return this.#seen;
+  }
+
+  override async call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
+    if (!revisionTrackedPaths.has(method.path)) return this.below.call(method, request, options);
+    const mustReach = this.#seen;
+    const giveUp = options?.timeoutMs === undefined ? Infinity : performance.now() + options.timeoutMs;
+    for (let tries = 1; ; tries++) {
+      const left = giveUp - performance.now();
+      const answer = await this.below.call(method, request, left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) });
+      const revision = responseRevision(answer as { readonly header?: ResponseHeader });
+      // Only reads can be behind; a transaction that wrote something cannot, so do not repeat it.
+      if (revision >= mustReach || !orderCheckedPaths.has(method.path)) {
+        this.#seen = Math.max(this.#seen, revision);
+        return answer;
+      }
+      const endpoints = Math.max(1, this.endpoints.length);
+      if (tries >= triesPerEndpoint * endpoints) throw new OrderViolationError();
+      if (tries % endpoints === 0) await sleep(pauseMs, options?.signal);
+    }
+  }
+}
+
+/**
+ * A client whose reads never return data older than an earlier read returned. It shares the
+ * connection of `client`.
+ */
+export function withOrdering(client: Client): Client {
+  checkClient(client, 'withOrdering');
+  return new Client(new OrderingLayer(client.connection));
+}

@@ -1,0 +1,157 @@
+/**
+ * The reading side of queues. An item is a key under the queue's name. `dequeue` deletes the key;
+ * `take` moves it to another key until the reader has finished or died:
+ *
+ *   jobs/17…            an item; etcd's Go recipes see only these
+ *   __jobs/taken/17…    an item that a reader is working on
+ *   __jobs/taker/17…    has that reader's lease. If this key is gone and the item is still there,
+ *                       the next call of `take` puts the item back
+ */
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import type { ClientTxnResponse } from '../responses.ts';
+import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { validateOptions, waitOptionSchema } from '../known-options.ts';
+import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
+import { LeaseExpiredError } from '../errors.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { type KeyEventFilter, waitForKeyEvent, deleteIfUnchanged, keyWithPrefix, uniqueTimestampName, retryWriteUntilAcked, withAbortReason } from './keys.ts';
+import { Message } from './message.ts';
+import { responseRevision } from '../revision.ts';
+
+/** An item that returns to the queue unless `done` is called. */
+export class TakenItem extends Message {
+  readonly #end: (back: boolean) => Promise<void>;
+
+  constructor(value: Uint8Array, revision: number, end: (back: boolean) => Promise<void>) {
+    super(value, revision);
+    this.#end = end;
+  }
+
+  /**
+   * Removes the item for good.
+   * @throws LeaseExpiredError when the session was lost: another process may have the item by now
+   */
+  done(): Promise<void> {
+    return this.#end(false);
+  }
+
+  /** Returns the item to the queue. */
+  putBack(): Promise<void> {
+    return this.#end(true);
+  }
+}
+
+export abstract class QueueConsumer {
+  /** The client that the queue was made with. */
+  readonly client: Client;
+  protected readonly prefix: Uint8Array;
+  readonly #taken: Uint8Array;
+  readonly #taker: Uint8Array;
+  readonly #sort: 'MOD' | 'KEY';
+
+  protected constructor(client: Client, name: Bytes, sort: 'MOD' | 'KEY') {
+    checkClient(client, sort === 'MOD' ? 'a Queue' : 'a PriorityQueue');
+    this.client = client;
+    this.prefix = keyWithPrefix(name, '/');
+    this.#taken = Buffer.concat([utf8Bytes('__'), argumentToBytes(name), utf8Bytes('/taken/')]);
+    this.#taker = Buffer.concat([utf8Bytes('__'), argumentToBytes(name), utf8Bytes('/taker/')]);
+    this.#sort = sort;
+  }
+
+  /**
+   * Removes and returns the first item; waits when there is none. The item is lost if this process
+   * dies while working on it, or if the connection breaks while it is removed; `take` loses none.
+   * @throws the signal's reason; EtcdError
+   */
+  async dequeue(options: WaitOptions = {}): Promise<Message> {
+    validateOptions(options, waitOptionSchema, 'dequeue');
+    for (;;) {
+      const kv = await withAbortReason(options.signal, () => this.#first(options, false));
+      // Without the signal: once an item is deleted, the caller must receive it.
+      if (await deleteIfUnchanged(this.client, kv)) return new Message(kv.value, kv.modRevision);
+    }
+  }
+
+  /**
+   * Takes the first item, which returns to the queue if the session ends before `done` is called.
+   * @throws the signal's reason; LeaseExpiredError
+   */
+  async take(session: Session, options: WaitOptions = {}): Promise<TakenItem> {
+    checkSession(session, 'take');
+    validateOptions(options, waitOptionSchema, 'take');
+    for (;;) {
+      const { signal, release } = combineAbortSignals(options.signal, session.lost);
+      const kv = await withAbortReason(signal, () => this.#first({ signal }, true)).finally(release);
+      const name = kv.key.subarray(this.prefix.length);
+      const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
+      // A unique mark by which a retry recognises its own earlier write whose answer was lost.
+      // Otherwise the item would stay with this session, and nobody would work on it.
+      const mark = `${uniqueTimestampName()}-${Math.random()}`;
+      const move = (): Promise<ClientTxnResponse> =>
+        this.client
+          .txn()
+          .if(compare.modRevision(kv.key, '=', kv.modRevision))
+          .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
+          .else(op.get(taker))
+          .commit()
+          .catch(rethrowAsLeaseExpired);
+      const { succeeded, header, responses } = await retryWriteUntilAcked(move, session.lost);
+      const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
+      if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) continue;
+      const mine = compare.createRevision(taker, '=', found?.createRevision ?? responseRevision({ header }));
+      return new TakenItem(kv.value, kv.modRevision, async (back) => {
+        const ended = [op.delete(taken), op.delete(taker), ...(back ? [op.put(kv.key, kv.value)] : [])];
+        const end = async (again: boolean): Promise<boolean> => {
+          const outcome = await this.client
+            .txn()
+            .if(mine)
+            .then(...ended)
+            .commit();
+          // While the session lives, the key can only have been deleted by an earlier attempt of
+          // this call.
+          return outcome.succeeded || (again && !session.lost.aborted);
+        };
+        if (!(await retryWriteUntilAcked(end, session.lost))) throw new LeaseExpiredError('the item went back to the queue: its session was lost');
+      });
+    }
+  }
+
+  /**
+   * Waits until there is an item.
+   * @param withTaken  also returns abandoned items to the queue; `dequeue` must work without
+   * permission for those keys
+   */
+  async #first(options: WaitOptions, withTaken: boolean): Promise<KeyValue> {
+    const aside = withTaken ? [this.#taken, this.#taker].map((key) => op.get(key, { prefix: true, keysOnly: true })) : [];
+    for (;;) {
+      const { responses, header } = await this.client
+        .txn()
+        .then(op.get(this.prefix, { prefix: true, sort: { by: this.#sort, order: 'ASCEND' }, limit: 1 }), ...aside)
+        .commit(options);
+      const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
+      if (await this.#putBack(taken, takers)) continue;
+      if (items[0] !== undefined) return items[0];
+      const changes: KeyEventFilter[] = [{ key: this.prefix, prefix: true, type: 'put' }];
+      if (withTaken) changes.push({ key: this.#taker, prefix: true, type: 'delete' });
+      await waitForKeyEvent(this.client, changes, responseRevision({ header }), options);
+    }
+  }
+
+  /** Returns the items of readers that died to the queue. */
+  async #putBack(taken: readonly KeyValue[], takers: readonly KeyValue[]): Promise<boolean> {
+    const alive = new Set(takers.map((kv) => bytesToLatin1(kv.key.subarray(this.#taker.length))));
+    const left = taken.filter((kv) => !alive.has(bytesToLatin1(kv.key.subarray(this.#taken.length))));
+    for (const { key, modRevision } of left) {
+      const kv = await this.client.getOne(key);
+      if (kv?.modRevision !== modRevision) continue;
+      const name = key.subarray(this.#taken.length);
+      await this.client
+        .txn()
+        .if(compare.modRevision(key, '=', modRevision), compare.version(Buffer.concat([this.#taker, name]), '=', 0))
+        .then(op.delete(key), op.put(Buffer.concat([this.prefix, name]), kv.value))
+        .commit();
+    }
+    return left.length > 0;
+  }
+}

@@ -1,0 +1,49 @@
+/** When a key was changed and by which user. Members of tsetcd know this, etcd does not. */
+import { History } from '../api/gen/tsetcdpb.ts';
+import { Code, RpcError } from '../api/status.ts';
+import type { CallLayer } from './layers/layer.ts';
+
+export interface RevisionTimeAndUser {
+  /** Undefined if only the user is known. */
+  readonly time: Date | undefined;
+  /** Empty without authentication, and for keys whose lease expired or was revoked by root. */
+  readonly user: string;
+}
+
+/** Maximum number of revisions in one request; a member returns no more. */
+const revisionsMax = 100;
+
+/** By revision. Revisions that the member does not know are absent; with etcd, all are. */
+export async function fetchRevisionTimesAndUsers(
+  client: Pick<CallLayer, 'call'>,
+  key: Uint8Array,
+  revisions: readonly number[],
+  options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+): Promise<Map<number, RevisionTimeAndUser>> {
+  const found = new Map<number, RevisionTimeAndUser>();
+  try {
+    for (let i = 0; i < revisions.length; i += revisionsMax) {
+      const { written } = await client.call(History.written, { key, revisions: revisions.slice(i, i + revisionsMax) }, options);
+      for (const { revision, time, user } of written)
+        if (time > 0 || user !== '') found.set(revision, { time: time > 0 ? new Date(time * 1000) : undefined, user });
+    }
+  } catch (error) {
+    if (!(error instanceof RpcError) || error.code !== Code.Unimplemented) throw error;
+  }
+  return found;
+}
+
+/** Whether the member is a tsetcd, which has the History service. @param key  any key that the user may read */
+export async function isTsetcdMember(
+  client: Pick<CallLayer, 'call'>,
+  key: Uint8Array,
+  options: { readonly timeoutMs: number },
+): Promise<boolean> {
+  try {
+    await client.call(History.written, { key, revisions: [] }, options);
+    return true;
+  } catch (error) {
+    if (error instanceof RpcError && error.code === Code.Unimplemented) return false;
+    throw error;
+  }
+}

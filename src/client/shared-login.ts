@@ -1,0 +1,76 @@
+/** Logs in once for calls to several members: checking a password is slow by design. */
+import { KV } from '../api/gen/methods.ts';
+import { RpcError } from '../api/status.ts';
+import { utf8Bytes } from '../base/bytes.ts';
+import { Client } from './client.ts';
+import { etcdErrorName } from './errors.ts';
+import { hedgeAttempts } from './hedge.ts';
+import type { ClientOptions } from './options.ts';
+
+/**
+ * How long to wait for one member before the next one is asked, too, ms. A member that is cut off
+ * from the others or hangs accepts the call, and checks no password.
+ */
+const hedgeDelayMs = 1000;
+
+export interface SharedLoginResult {
+  /** The same settings, with a token instead of user and password. */
+  readonly client: ClientOptions;
+  /** Why the login was refused. The client then calls without credentials. */
+  readonly refused?: string | undefined;
+  /**
+   * Whether nobody answered the login, which takes a majority. The client then calls without
+   * credentials.
+   */
+  readonly unanswered?: boolean | undefined;
+}
+
+/** A member's answer to a login. `token` is undefined when the cluster has no users. */
+interface LoginResponse {
+  readonly token?: string | undefined;
+  readonly refused?: string | undefined;
+  readonly unanswered?: boolean | undefined;
+}
+
+export async function loginToAnyMember(options: ClientOptions, timeoutMs: number): Promise<SharedLoginResult> {
+  const { username, password } = options;
+  if (options.token !== undefined || username === undefined || password === undefined || options.endpoints.length === 0)
+    return { client: options };
+  const stranger = { ...options, username: undefined, password: undefined, tokens: undefined };
+  let secret: Promise<string> | undefined;
+  // A command that prints the password must run only once, unless the password is refused.
+  const once =
+    typeof password === 'string'
+      ? password
+      : (refused?: string) => (refused === undefined ? (secret ??= Promise.resolve(password())) : password(refused));
+  const attempt = (i: number, signal: AbortSignal): Promise<LoginResponse | undefined> =>
+    loginToMember({ ...options, endpoints: options.endpoints.slice(i, i + 1), password: once }, timeoutMs, signal);
+  const answer: LoginResponse = (await hedgeAttempts(options.endpoints.length, hedgeDelayMs, attempt)) ?? { unanswered: true };
+  const { token, refused, unanswered } = answer;
+  if (refused !== undefined) return { client: stranger, refused };
+  return token === undefined ? { client: stranger, unanswered } : { client: { ...stranger, token } };
+}
+
+/** Returns undefined when the member does not answer the question. */
+async function loginToMember(options: ClientOptions, timeoutMs: number, signal: AbortSignal): Promise<LoginResponse | undefined> {
+  let token = options.tokens?.load();
+  const tokens = {
+    load: () => token,
+    save: (fresh: string) => {
+      token = fresh;
+      options.tokens?.save(fresh);
+    },
+  };
+  const client = new Client({ ...options, tokens, connectTimeoutMs: timeoutMs, failFast: true });
+  try {
+    // Any read will do: if the stored token has expired, the client logs in again.
+    await client.call(KV.range, { key: utf8Bytes('health'), serializable: true, countOnly: true }, { timeoutMs, signal });
+    return { token };
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    if (etcdErrorName(error.status) === 'authFailed') return { refused: error.message };
+    return token === undefined ? undefined : { token };
+  } finally {
+    client.close();
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Keeps the contents of a view equal to the store: reads the prefix once, then applies its watch, one revision at a time.
+ *
+ * A watch is silent about writes elsewhere, so it cannot tell that the view is current. One read can: if no key of the prefix was modified
+ * after the view's revision, and their number is the same, the contents also hold for the read's revision. This works with every etcd, and
+ * through proxies. It is used after each reconnect, and while somebody waits for a revision.
+ *
+ * After a reconnect, the cluster may be one that was restored from a backup, where the same revisions stand for other changes. So the view
+ * opens its watch again only if the store still has its contents at its revision.
+ *
+ * Whatever else goes wrong (a compaction, a restored cluster, a refused watch) has one remedy: read the prefix again, and apply the
+ * differences as one change.
+ */
+import { KV } from '../../api/gen/methods.ts';
+import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
+import { keyAfter } from '../../base/bytes.ts';
+import type { Event, ClientGetResponse } from '../responses.ts';
+import { sleep } from '../connection.ts';
+import { EtcdError } from '../errors.ts';
+import type { CallLayer } from '../layers/layer.ts';
+import type { Watcher } from '../watch.ts';
+import { type ViewContents, decodeKeyLossless, type ViewKeyUpdate } from './contents.ts';
+import { isPromise } from './parse.ts';
+
+/** Keys per page. Parsing a page takes a few milliseconds. */
+const pageKeys = 1000;
+/** Pauses between attempts to read the prefix, and between checks that the view is current, ms. They double up to the maximum. */
+const pauseMs = 10;
+const pauseMsMax = 1000;
+/** The store has changes that the watch has not delivered for this long, ms: they will not come, as after a restore. */
+const watchLagMsMax = 5000;
+/** A member that knows no leader refuses the read at once, and the next one is asked. */
+const requireLeader = { hasleader: 'true' };
+
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+/** What a view needs of its client. */
+export interface ViewSource {
+  readonly connection: CallLayer;
+  watchRange(range: KeyRange, options: { readonly startRevision: number; readonly signal: AbortSignal }): Watcher;
+}
+
+export interface ViewSyncCallbacks<T> {
+  /** Applies the updates, which lead to `revision`. Without updates, only the revision moves. */
+  advance(updates: readonly ViewKeyUpdate<T>[], revision: number): void;
+  setStale(stale: boolean, cause?: Error): void;
+  /** Whether somebody waits for a later revision. */
+  isAwaited(): boolean;
+}
+
+export class ViewSynchronizer<T> {
+  revision = 0;
+  readonly #source: ViewSource;
+  readonly #range: KeyRange;
+  readonly #contents: ViewContents<T>;
+  readonly #events: ViewSyncCallbacks<T>;
+  readonly #signal: AbortSignal;
+  /** Undefined while the prefix is read. */
+  #watcher: Watcher | undefined;
+  /** The mod revision of each key. */
+  #modRevisions = new Map<string, number>();
+  /** The view is stale until it reaches this revision. Infinity from the loss of the watch until the store's revision is known. */
+  #currentAt = 0;
+  #isChecking = false;
+
+  constructor(source: ViewSource, range: KeyRange, contents: ViewContents<T>, events: ViewSyncCallbacks<T>, signal: AbortSignal) {
+    this.#source = source;
+    this.#range = range;
+    this.#contents = contents;
+    this.#events = events;
+    this.#signal = signal;
+  }
+
+  /** Reads the prefix at one revision, and applies the differences. @throws EtcdError */
+  async load(): Promise<void> {
+    for (;;) {
+      try {
+        const { updates, modRevisions, revision } = await this.#readAll();
+        this.#modRevisions = modRevisions;
+        this.#currentAt = 0;
+        return this.#advance(updates, revision);
+      } catch (error) {
+        if (!(error instanceof EtcdError) || error.reason !== 'compacted') throw error;
+      }
+    }
+  }
+
+  /** Call this after `load`. Resolves when the signal fires or the client is closed. */
+  async follow(): Promise<void> {
+    let pause = pauseMs;
+    let next: 'watch' | 'resume' | 'load' = 'watch';
+    while (!this.#isStopped) {
+      const began = performance.now();
+      try {
+        if (next === 'resume' && !(await this.#tryResume())) next = 'load';
+        if (next === 'load') await this.load();
+        next = 'load';
+        if ((await this.#applyWatch()) === 'interrupted') next = 'resume';
+        if (!this.#isStopped) this.#events.setStale(true);
+      } catch (error) {
+        if (!this.#isStopped) this.#events.setStale(true, error as Error);
+      }
+      pause = performance.now() - began > pauseMsMax ? pauseMs : Math.min(2 * pause, pauseMsMax);
+      if (!this.#isStopped) await sleep(pause, this.#signal).catch(() => undefined);
+    }
+  }
+
+  /** Compares the view with the store until it is current, and nobody waits for a later revision. */
+  async check(): Promise<void> {
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    let lag = { revision: -1, sinceMs: 0 };
+    for (let pause = pauseMs; this.#needsCheck; pause = Math.min(2 * pause, pauseMsMax)) {
+      // The watch usually delivers an awaited write within this pause.
+      await sleep(pause, this.#signal).catch(() => undefined);
+      const watcher = this.#watcher;
+      if (!this.#needsCheck || watcher === undefined) break;
+      const { revision } = this;
+      const result = await this.#compare().catch(() => 'unknown');
+      if (result !== 'behind' || lag.revision !== revision) lag = { revision, sinceMs: performance.now() };
+      if (result === 'restored' || performance.now() - lag.sinceMs > watchLagMsMax) watcher.cancel();
+    }
+    this.#isChecking = false;
+  }
+
+  get #isStopped(): boolean {
+    return this.#signal.aborted || this.#source.connection.closed;
+  }
+
+  get #needsCheck(): boolean {
+    if (this.#isStopped || this.#watcher === undefined || this.#currentAt === Infinity) return false;
+    return this.revision < this.#currentAt || this.#events.isAwaited();
+  }
+
+  /** Whether the store has the view's contents at its revision, as far as the number of keys and the newest of them show. */
+  async #tryResume(): Promise<boolean> {
+    let newest = 0;
+    for (const modRevision of this.#modRevisions.values()) newest = Math.max(newest, modRevision);
+    let answer: ClientGetResponse;
+    try {
+      answer = await this.#read({ revision: this.revision, minModRevision: newest, limit: pageKeys });
+    } catch (error) {
+      if (error instanceof EtcdError && (error.reason === 'compacted' || error.reason === 'futureRev')) return false;
+      throw error;
+    }
+    const { kvs, count, header } = answer;
+    const { stored } = this.#contents;
+    const isKnown = ({ key, value, modRevision }: ClientGetResponse['kvs'][number]): boolean =>
+      this.#modRevisions.get(decodeKeyLossless(key)) === modRevision && stored.get(decodeKeyLossless(key)) === value.toString('latin1');
+    if (count !== stored.size || (count > 0 && kvs.length === 0) || !kvs.every(isKnown)) return false;
+    this.#currentAt = header.revision;
+    this.#advance([], this.revision);
+    return true;
+  }
+
+  async #compare(): Promise<'equal' | 'behind' | 'restored'> {
+    const [revision, watcher, count] = [this.revision, this.#watcher, this.#contents.stored.size];
+    const answer = await this.#read({ minModRevision: revision + 1, limit: 1, keysOnly: true });
+    const storeRevision = answer.header.revision;
+    if (storeRevision < revision) return 'restored';
+    if (this.#watcher !== watcher) return 'behind';
+    const isEqual = answer.kvs.length === 0 && answer.count === count && this.revision === revision;
+    this.#advance([], isEqual ? storeRevision : this.revision);
+    return isEqual ? 'equal' : 'behind';
+  }
+
+  async #readAll(): Promise<{ readonly updates: ViewKeyUpdate<T>[]; readonly modRevisions: Map<string, number>; readonly revision: number }> {
+    const updates: ViewKeyUpdate<T>[] = [];
+    const modRevisions = new Map<string, number>();
+    let revision = 0;
+    for (let key: Uint8Array | undefined = this.#range.key; key !== undefined;) {
+      const { kvs, more, header }: ClientGetResponse = await this.#read({ key, revision, limit: pageKeys });
+      revision ||= header.revision;
+      for (const kv of kvs) {
+        const name = decodeKeyLossless(kv.key);
+        modRevisions.set(name, kv.modRevision);
+        const update = this.#contents.parse(name, kv.value);
+        if (update !== undefined) updates.push(isPromise(update) ? await update : update);
+      }
+      const last = kvs.at(-1);
+      key = more && last !== undefined ? keyAfter(last.key) : undefined;
+    }
+    for (const key of this.#contents.stored.keys()) if (!modRevisions.has(key)) updates.push({ kind: 'delete', key });
+    return { updates, modRevisions, revision };
+  }
+
+  #read(request: object): Promise<ClientGetResponse> {
+    const options = { signal: this.#signal, metadata: requireLeader };
+    return this.#source.connection.call(KV.range, { ...this.#range, ...request }, options) as Promise<ClientGetResponse>;
+  }
+
+  /** Resolves when the watch is cancelled, or has lost its stream. @throws why it failed */
+  async #applyWatch(): Promise<'cancelled' | 'interrupted'> {
+    const watcher = this.#source.watchRange(this.#range, { startRevision: this.revision + 1, signal: this.#signal });
+    watcher.onInterrupted = () => {
+      this.#currentAt = Infinity;
+      this.#events.setStale(true);
+      // Not at once: the client first records that the member has failed.
+      queueMicrotask(() => watcher.cancel());
+    };
+    watcher.onCreated = () => void this.check();
+    this.#watcher = watcher;
+    try {
+      for await (const { events } of watcher) await this.#applyEvents(events);
+      return this.#currentAt === Infinity ? 'interrupted' : 'cancelled';
+    } finally {
+      this.#watcher = undefined;
+    }
+  }
+
+  /** @param events  whole revisions, in order */
+  async #applyEvents(events: readonly Event[]): Promise<void> {
+    let updates: ViewKeyUpdate<T>[] = [];
+    for (const [i, { type, kv }] of events.entries()) {
+      const key = decodeKeyLossless(kv.key);
+      if (type === EventType.DELETE) this.#modRevisions.delete(key);
+      else this.#modRevisions.set(key, kv.modRevision);
+      const update = type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
+      if (update !== undefined) updates.push(isPromise(update) ? await update : update);
+      if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
+      // A comparison may have passed this revision: the key that it created was gone again by then.
+      if (kv.modRevision > this.revision) this.#advance(updates, kv.modRevision);
+      updates = [];
+    }
+  }
+
+  #advance(updates: readonly ViewKeyUpdate<T>[], revision: number): void {
+    if (this.#signal.aborted) return;
+    this.revision = revision;
+    this.#events.advance(updates, revision);
+    if (revision >= this.#currentAt) this.#events.setStale(false);
+  }
+}

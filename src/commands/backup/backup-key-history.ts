@@ -1,0 +1,232 @@
+/**
+ * `history KEY --from PLACE`: the changes of a key according to the backups of one cluster,
+ * including changes that the cluster has compacted.
+ */
+import { KeyValue } from '../../api/gen/mvccpb.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import type { KeyChange } from '../../bulk/key-history.ts';
+import type { RevisionTimeAndUser } from '../../client/revision-metadata.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr } from '../process/output.ts';
+import { BackupError } from '../../backup/backup-error.ts';
+import type { Manifest } from '../../backup/catalog.ts';
+import { loadDecryptionKeyRing } from './key-flags.ts';
+import { FullBackupCache, openBackup } from '../../backup/differential/backup-file.ts';
+import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
+import { type BackupContext, withStorage } from './open-storage.ts';
+import { verifyBeforeRestore } from './restore.ts';
+import { findDivergedBackup } from '../../backup/restore/restore-advice.ts';
+import { planRestore, RestoreGraph } from '../../backup/restore/restore-planner.ts';
+import { backupHistoryId } from '../../backup/lineage/fingerprint.ts';
+import { groupSegmentsByChain, readChainStates } from '../../backup/continuous/chain.ts';
+import { findSegmentAfterGap, areSegmentsPruned, backupRevision } from '../../backup/restore/chain-path.ts';
+import { openSnapshotAsStore } from '../../backup/restore/store-snapshot.ts';
+import { BrokenChainError, readChangesWithRelisting } from '../../backup/restore/read-changes.ts';
+import type { ReplayTarget } from '../../backup/restore/replayed-store.ts';
+import type { ChangedRow } from '../../backup/continuous/segment-records.ts';
+import { SegmentScratchFile } from '../../backup/restore/scratch-file.ts';
+import { warnOfMissingChainEnd } from '../../backup/restore/restore-warnings.ts';
+
+export interface BackupKeyHistory {
+  /** Sorted from oldest to newest. */
+  readonly changes: readonly KeyChange[];
+  /**
+   * Times of the changes that a continuous backup recorded. For those that are only in whole
+   * backups, no time is known.
+   */
+  readonly known: ReadonlyMap<number, RevisionTimeAndUser>;
+}
+
+/** @throws CommandError */
+export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Array): Promise<BackupKeyHistory> {
+  return withStorage(inv, 'from', async (all) => {
+    const { backups, place, quiet } = all;
+    const files = await place.list();
+    const catalogue = await backups.readBackupCatalog(place, files);
+    const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
+    const name = inv.flags.string('backup');
+    const newest =
+      name === ''
+        ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, place.name)[0].base
+        : await backups.readManifestByName(place, name);
+    const keys = await loadDecryptionKeyRing(inv, backups);
+    const reader = new KeyHistoryReader(all, keys, key);
+    const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
+    // The first base of a line may have a history of its own: see `restore-planner.ts`.
+    const lines = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
+    const same = catalogue.entries.filter((e) => isOwn(e) || lines.has(e.line ?? ''));
+    const sound = same.filter((e) => e.corrupt !== true);
+    let hasRead = false;
+    let first: unknown;
+    const used = (sound.length > 0 ? sound : same).sort((a, b) => a.revision - b.revision);
+    for (const backup of used)
+      try {
+        await reader.read(backup, used);
+        hasRead = true;
+      } catch (error) {
+        // One that is damaged, or was encrypted with another key, does not hide the others.
+        if (!(error instanceof BackupError)) throw error;
+        first ??= error;
+        reader.faults.push(error.message);
+      }
+    reader.close();
+    if (!hasRead) throw first;
+    reader.changes.sort((a, b) => a.kv.modRevision - b.kv.modRevision);
+    const states = await readChainStates(place, files);
+    for (const line of new Set(used.flatMap((e) => e.line ?? []))) {
+      const state = states.get(line);
+      const isUnread = state === undefined || state.revision > reader.reached;
+      const missing = isUnread ? await warnOfMissingChainEnd(place, files, line, state) : undefined;
+      if (missing !== undefined) reader.faults.push(missing);
+    }
+    quiet();
+    for (const fault of reader.faults) writeStderr(`${fault}\n`);
+    const before = findDivergedBackup(
+      newest,
+      catalogue.entries.filter((e) => e.clusterId === newest.clusterId).map((e) => graph.pathFrom(e)),
+    );
+    if (before !== undefined) {
+      const { name: last, time } = before.entry;
+      writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
+    }
+    if (hasGap(reader.changes)) writeStderr('some changes between these are missing: no backup of this history has them\n');
+    const last = reader.changes.at(-1);
+    if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
+      writeStderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
+    return reader;
+  });
+}
+
+/** Whether versions of the key are missing between two changes. */
+function hasGap(changes: readonly KeyChange[]): boolean {
+  return changes.some(({ kv, deleted }, i) => {
+    const before = changes[i - 1];
+    if (before === undefined || deleted) return false;
+    return kv.version !== (before.deleted ? 1 : before.kv.version + 1);
+  });
+}
+
+class KeyHistoryReader implements BackupKeyHistory {
+  readonly changes: KeyChange[] = [];
+  readonly known = new Map<number, RevisionTimeAndUser>();
+  /** Why some changes could not be read. */
+  readonly faults: string[] = [];
+  /** The highest revision of a backup that has no row of the key; 0 if there is none. */
+  absentAt = 0;
+  readonly #all: BackupContext;
+  readonly #keys: DecryptionKeyRing;
+  readonly #key: Uint8Array;
+  /** Without it, each backup of a day would fetch and read the same whole one again. */
+  readonly #last = new FullBackupCache();
+  /** All changes up to this revision were read, except the `#gaps`. */
+  #reached = 0;
+  /** Revisions whose changes are missing or damaged. The next backup may still have them. */
+  #gaps: { readonly from: number; readonly to: number }[] = [];
+  /** For each line, the revision after which it had no further changes. */
+  readonly #chainEnds = new Map<string, number>();
+
+  constructor(all: BackupContext, keys: DecryptionKeyRing, key: Uint8Array) {
+    this.#all = all;
+    this.#keys = keys;
+    this.#key = key;
+  }
+
+  /**
+   * Adds the changes that a backup, and the pieces after it, have beyond earlier backups.
+   * @param all  the backups that are read, sorted by revision
+   */
+  async read(backup: Manifest, all: readonly Manifest[]): Promise<void> {
+    const revision = backupRevision(backup);
+    if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup, all);
+    // The changes of its line may lead further, even if the backup itself has nothing new.
+    const { line } = backup;
+    if (line === undefined || this.#chainEnds.get(line) === this.#reached) return;
+    let after: number | undefined = this.#reached;
+    while (after !== undefined) after = await this.#readChanges({ ...backup, revision: after }, all);
+    this.#chainEnds.set(line, this.#reached);
+  }
+
+  /**
+   * Adds the changes after a revision.
+   * @param from  the backup, with that revision
+   * @returns the revision after which further changes follow, if some between are missing or damaged
+   */
+  async #readChanges(from: Manifest, all: readonly Manifest[]): Promise<number | undefined> {
+    const { place, tool } = this.#all;
+    const scratch = new SegmentScratchFile(tool.disk);
+    try {
+      const listed = await place.list();
+      const read = (moment: ReplayTarget): ReturnType<typeof readChangesWithRelisting> =>
+        readChangesWithRelisting(from, { place, files: listed, keys: this.#keys, scratch, moment });
+      let fault: string | undefined;
+      const { changes, files } = await read({}).catch((error: unknown) => {
+        if (!(error instanceof BrokenChainError)) throw error;
+        fault = error.what;
+        return read({ revision: error.reached });
+      });
+      for (const change of changes.records())
+        for (const row of change.rows)
+          if (this.#add(change.main, row) && changes.hasTimeOf(change))
+            this.known.set(change.main, { time: new Date(change.timeMs), user: '' });
+      this.#reached = changes.revision;
+      const bases = all.filter((e) => e.line === from.line);
+      const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
+      if (next !== undefined) {
+        if (!areSegmentsPruned(from, this.#reached, bases))
+          fault ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${place.name}, or damaged`;
+        this.#gaps.push({ from: this.#reached + 1, to: next.from - 1 });
+      }
+      if (fault !== undefined) this.faults.push(fault);
+      return next === undefined ? undefined : next.from - 1;
+    } finally {
+      scratch.close();
+    }
+  }
+
+  async #readRows(backup: Manifest, all: readonly Manifest[]): Promise<void> {
+    const { place } = this.#all;
+    this.#keys.check(backup);
+    const file = await openBackup(place, backup, this.#keys, this.#last);
+    try {
+      await verifyBeforeRestore(this.#all, file, backup, undefined, this.#last);
+      const { difference } = file;
+      // The rows of the whole backup were read already, unless that was removed or is damaged.
+      // But only all rows show that the key is gone, so read them if no later backup may be read.
+      const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
+      const hasOlder = difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
+      const rows = openSnapshotAsStore(hasOlder ? difference.snapshot : file).rows();
+      let hasKey = false;
+      for (let row = rows.next(); row !== undefined; row = rows.next()) {
+        if (!equalBytes(KeyValue.decode(row.value).key, this.#key)) continue;
+        hasKey = true;
+        if (this.#lacks(row.main)) this.#add(row.main, row);
+      }
+      if (!hasKey && !hasOlder) this.absentAt = backupRevision(backup);
+      this.#reached = Math.max(this.#reached, backupRevision(backup));
+      // Later backups have no more of these changes, since compactions only go on.
+      this.#gaps = this.#gaps.filter(({ to }) => to > backupRevision(backup));
+    } finally {
+      file.close();
+    }
+  }
+
+  /** The last revision that was read. */
+  get reached(): number {
+    return this.#reached;
+  }
+
+  close(): void {
+    this.#last.close();
+  }
+
+  #lacks(main: number): boolean {
+    return main > this.#reached || this.#gaps.some(({ from, to }) => main >= from && main <= to);
+  }
+
+  #add(main: number, { tombstone, value }: ChangedRow): boolean {
+    const kv = KeyValue.decode(value);
+    if (!equalBytes(kv.key, this.#key)) return false;
+    this.changes.push({ kv: { ...kv, modRevision: main }, deleted: tombstone });
+    return true;
+  }
+}

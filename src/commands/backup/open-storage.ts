@@ -1,0 +1,134 @@
+/** Code that all backup commands share: it opens the place, and turns errors into messages. */
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { type ProgressIndicator, startProgressIndicator } from '../cli/progress.ts';
+import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import type { FlagSpec } from '../cli/spec.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
+import type * as offlineTools from '../util/offline.ts';
+import { dataDirFromFlags } from '../util/run-tool.ts';
+import type * as backupTools from '../../backup/backups.ts';
+import type { BackupStorage } from '../../backup/storage/storage.ts';
+
+export type BackupToolsModule = typeof backupTools;
+type OfflineToolsModule = typeof offlineTools;
+type OfflineToolContext = ReturnType<OfflineToolsModule['createOfflineToolContext']>;
+
+const s3Endpoint: FlagSpec = {
+  name: 's3-endpoint',
+  type: 'string',
+  value: 'URL',
+  usage: 'service that keeps the bucket, when it is not Amazon (also AWS_ENDPOINT_URL)',
+};
+
+/** For commands that read backups, and for the one that makes them. */
+export const backupSourceFlags: readonly FlagSpec[] = [
+  { name: 'from', type: 'string', value: 'PLACE', usage: 'folder with the backups, or s3://BUCKET/PREFIX', complete: 'files' },
+  s3Endpoint,
+];
+export const backupDestinationFlags: readonly FlagSpec[] = [
+  { name: 'to', type: 'string', value: 'PLACE', usage: 'folder for the backups, or s3://BUCKET/PREFIX', complete: 'files' },
+  s3Endpoint,
+];
+
+export const clusterIdFlag: FlagSpec = {
+  name: 'cluster-id',
+  type: 'string',
+  value: 'ID',
+  usage: 'only backups of this cluster, where those of several lie together',
+};
+
+/** For commands that read a single backup. */
+export const backupSelectionFlags: readonly FlagSpec[] = [
+  { name: 'at', type: 'string', value: 'TIME', usage: 'as it was then, such as 2026-01-31T08:00Z, or 36h for so long ago' },
+  { name: 'backup', type: 'string', value: 'NAME', usage: 'this one' },
+  clusterIdFlag,
+  { name: 'revision', type: 'int', usage: 'as it was at this revision' },
+];
+
+export interface BackupContext {
+  readonly backups: BackupToolsModule;
+  readonly offline: OfflineToolsModule;
+  readonly tool: OfflineToolContext;
+  readonly place: BackupStorage;
+  /** Removes the progress line from the terminal, so that something can be printed. */
+  quiet(): void;
+}
+
+/**
+ * Shows the progress of one operation at a time. Shows nothing until an operation reports progress.
+ */
+class ProgressMeter {
+  readonly #inv: CommandInvocation;
+  #what = '';
+  #shown: Promise<ProgressIndicator> | undefined;
+  #meter: ProgressIndicator | undefined;
+
+  constructor(inv: CommandInvocation) {
+    this.#inv = inv;
+  }
+
+  update(what: string, bytes: number, totalBytes: number): void {
+    if (what !== this.#what) this.end();
+    this.#what = what;
+    if (this.#shown === undefined) {
+      const shown = startProgressIndicator(this.#inv, what);
+      this.#shown = shown;
+      void shown.then((meter) => (this.#shown === shown ? (this.#meter = meter) : meter.end()));
+    }
+    this.#meter?.update(bytes, totalBytes);
+  }
+
+  end(): void {
+    this.#meter?.end();
+    this.#meter = undefined;
+    this.#shown = undefined;
+  }
+}
+
+/** Converts an error to one with a message for the user. Returns programming errors unchanged. */
+export function toBackupCommandError(error: unknown, { BackupError }: BackupToolsModule, { OfflineToolError }: OfflineToolsModule): unknown {
+  if (error instanceof BackupError || error instanceof OfflineToolError)
+    return new CommandError(ExitCode.Error, error.message, { cause: error });
+  const { code, path, op, syscall } = Object(error) as NodeJS.ErrnoException & { op?: string };
+  // An error of the file system.
+  if (error instanceof Error && !(error instanceof CommandError) && typeof code === 'string' && (op ?? syscall) !== undefined)
+    return new CommandError(ExitCode.IO, formatIoError(Object.assign(new Error(error.message), { code, path, syscall: op ?? syscall })));
+  return rpcErrorToCommandError(error);
+}
+
+/** @param flag  name of the flag that contains the place */
+export async function withStorage<T>(
+  inv: CommandInvocation,
+  flag: 'to' | 'from',
+  work: (opened: BackupContext) => Promise<T>,
+  { make = false, stop }: { readonly make?: boolean; readonly stop?: AbortSignal } = {},
+): Promise<T> {
+  const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
+  const name = inv.flags.string(flag);
+  if (name === '') throw badArgsError(`--${flag} is empty: it takes a folder, or s3://BUCKET/PREFIX`);
+  const meter = new ProgressMeter(inv);
+  try {
+    const tool = offline.createOfflineToolContext(0, (p) => meter.update(p.what, p.bytes, p.totalBytes), dataDirFromFlags(inv));
+    const place = await backups.openBackupStorage(name, {
+      disk: tool.disk,
+      make,
+      s3Endpoint: inv.flags.string('s3-endpoint'),
+      env: inv.program.env,
+      stop,
+      progress: (what, bytes, totalBytes) => meter.update(what, bytes, totalBytes),
+    });
+    return await work({ backups, offline, tool: { ...tool, log: tool.storageLog }, place, quiet: () => meter.end() });
+  } catch (error) {
+    throw toBackupCommandError(error, backups, offline);
+  } finally {
+    meter.end();
+  }
+}
+
+/** Value of `--at` in ms; undefined if not given. */
+export async function parseAtFlagMs(inv: CommandInvocation): Promise<number | undefined> {
+  if (!inv.flags.given('at')) return undefined;
+  const { parsePastTime } = await import('../cli/time-flag.ts');
+  return parsePastTime(inv.flags.string('at')).epochMs;
+}

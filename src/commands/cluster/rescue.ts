@@ -1,0 +1,436 @@
+import { resolve } from 'node:path';
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { Maintenance } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { humanBytes } from '../../base/text/human-bytes.ts';
+import { silentLog } from '../../base/log.ts';
+import { Client } from '../../client/client.ts';
+import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
+import type { MemberPresence } from '../../client/health/presence.ts';
+import { checkCluster } from '../../client/health/cluster-check.ts';
+import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
+import { promptYesNo } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import type { CommandSpec } from '../cli/spec.ts';
+import { formatUnpaddedHexId } from '../printers/simple.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStdout } from '../process/output.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { reachableClientUrls, formatJoinCommand, otherSettingsHint, quoteShellWord } from '../text/start-commands.ts';
+import { listenForPeerConnection } from '../util/peer-listener.ts';
+import type * as offlineTools from '../util/offline.ts';
+import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
+import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
+import { runOfflineTool } from '../util/run-tool.ts';
+
+/** How long to wait for a member's answer, ms. */
+const probeMs = 3000;
+/** A new leader knows after this time what is committed, ms. */
+const newLeaderMs = 1000;
+
+export const rescueCommand: CommandSpec = {
+  name: 'rescue',
+  args: '<data directory>…',
+  tsetcdOnly: true,
+  summary: 'Go on with one member when the majority is lost for ever',
+  about: [
+    'Reads the data directories of the members that are left, which must not run, finds the one with the newest log, and says what would be lost. After a yes that member is the only one of its cluster from its next start on, with everything on its log; a copy of its directory stays beside it. The other directories are never changed.',
+    'Directories on different machines: look at each with --dry-run, and go on with the highest term, then the highest index. Other members are asked first, at their own URLs and at the given endpoints, so that no cluster that serves is torn apart.',
+    'A member that refuses the login or the certificate lives. Where it cannot be told whether one runs, nothing is done without --end-other-members.',
+  ],
+  examples: [
+    { command: 'cluster rescue /var/lib/etcd --dry-run', about: 'how far its log goes, and what would be lost' },
+    { command: 'cluster rescue /mnt/m1/etcd /mnt/m4/etcd', about: 'the newer of two goes on alone' },
+  ],
+  flags: [
+    { name: 'dry-run', type: 'bool', usage: 'only say what would be lost' },
+    { name: 'yes', type: 'bool', usage: 'do not ask' },
+    {
+      name: 'end-other-members',
+      type: 'bool',
+      usage: 'go on although other members may run: those that do end for good, and writes that they alone have are lost',
+    },
+    { name: 'timeout', type: 'duration', default: '5s', usage: 'wait so long for a data directory that is in use' },
+    {
+      name: 'wal-dir',
+      type: 'string',
+      value: 'DIR',
+      usage: 'WAL directory of the member, when that lies elsewhere; for one data directory',
+      complete: 'files',
+    },
+  ],
+  complete: ['files'],
+  async run(inv) {
+    const { flags, args } = inv;
+    if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the members that are left');
+    if (args.includes('')) throw badArgsError('cluster rescue: the path of a data directory is empty text; is a variable not set?');
+    const walDir = flags.string('wal-dir');
+    if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir is for one data directory');
+    const { format } = await inv.printer();
+    if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    const left = await readSurvivors(inv, walDir);
+    const [newest] = left.found;
+    if (newest === undefined) return 1;
+    checkSameCluster(left.found);
+    const doubts = await refuseLiveCluster(inv, newest, left.found);
+    writeStdout(formatRescueReport(left, newest, doubts));
+    if (walDir !== '')
+      writeStdout(
+        `  The log in ${walDir} is that of ${nameOf(newest, newest.memberId)}: check that ${newest.dataDir} is the same member's directory.\n`,
+      );
+    confirmAbandonedMembers(inv, doubts);
+    if (flags.bool('dry-run')) return 0;
+    if (!flags.bool('yes')) {
+      if (process.stdin.isTTY !== true || process.stderr.isTTY !== true)
+        throw new CommandError(ExitCode.Error, 'nothing was done, and nobody is there to ask: --yes says that it is meant');
+      if (!(await promptYesNo(`Go on with ${nameOf(newest, newest.memberId)} alone?`))) return 0;
+      await checkAgain(inv, walDir, left.found, doubts);
+    }
+    const own = newest.members.find((m) => m.id === newest.memberId);
+    const [peerUrls, clientUrls] = [own?.peerUrls ?? [], own?.clientUrls ?? []];
+    const copy = await runOfflineTool(
+      inv,
+      (offline, tool) =>
+        offline.forceSingleMemberCluster(
+          { ...tool, storageLog: silentLog },
+          { dataDir: newest.dataDir, walDir, copy: offline.defaultRescueCopyPath(newest.dataDir), peerUrls },
+        ),
+      newest.dataDir,
+    );
+    const address = (urls: readonly string[], port: number): string =>
+      `${urls[0]?.startsWith('https:') ? 'https' : 'http'}://ADDRESS:${port}`;
+    const join = formatJoinCommand({
+      ...{ name: 'NAME', dataDir: 'DIR', peerUrls: [address(peerUrls, 2380)], clientUrl: address(clientUrls, 2379) },
+      join: clientUrls.length === 0 ? ['HOST'] : reachableClientUrls(clientUrls, peerUrls),
+      how: { user: flags.string('user').replace(/:.*/s, ''), certificate: true },
+    });
+    writeStdout(
+      `\n${newest.dataDir} is ready, and as it was in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with the flags that it always had.\n` +
+        `When it serves, bring up each of the others with an empty data directory; never start them with their old ones:\n\n` +
+        `  ${join}\n\n${otherSettingsHint}\n`,
+    );
+    return 0;
+  },
+};
+
+interface SurvivingData {
+  /** The newest log first. */
+  readonly found: readonly SurvivingMember[];
+  readonly beyond: ReadonlyMap<SurvivingMember, number>;
+  /** For the copy that a rescue makes first; undefined when there is one. */
+  readonly room: RescueCopySpace | undefined;
+}
+
+function readSurvivors(inv: CommandInvocation, walDir: string): Promise<SurvivingData> {
+  const read = async (offline: typeof offlineTools, real: OfflineToolContext): Promise<SurvivingData> => {
+    const tool = { ...real, storageLog: silentLog };
+    const found: SurvivingMember[] = [];
+    for (const dir of inv.args) found.push(await offline.readSurvivingMember(tool, resolveDotSegments(dir), walDir));
+    const beyond = new Map<SurvivingMember, number>();
+    found.sort(offline.compareByNewestLog);
+    for (const s of found) beyond.set(s, offline.countDivergentEntries(found[0] ?? s, s));
+    const [newest] = found;
+    const room = newest === undefined || isRescued(newest) ? undefined : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
+    return { found, beyond, room };
+  };
+  // A lock file may have to be created in any of them.
+  return runOfflineTool(inv, read, '');
+}
+
+/**
+ * Checks again after the user has answered: in the meantime, members may have returned, or the
+ * service manager may have started this one.
+ * @throws CommandError if the question no longer fits the situation
+ */
+async function checkAgain(inv: CommandInvocation, walDir: string, before: readonly SurvivingMember[], known: readonly PossiblyLiveMember[]): Promise<void> {
+  const { found } = await readSurvivors(inv, walDir);
+  const changed = found.find((s) => {
+    const then = before.find((b) => b.dataDir === s.dataDir);
+    return then?.lastIndex !== s.lastIndex || then.lastTerm !== s.lastTerm;
+  });
+  if (changed !== undefined)
+    throw new CommandError(
+      ExitCode.Error,
+      `nothing was done: ${nameOf(changed, changed.memberId)} (${changed.dataDir}) has run while you were asked. Stop it, and give the command again`,
+    );
+  const [newest] = found;
+  if (newest === undefined) return;
+  const doubts = await refuseLiveCluster(inv, newest, found);
+  confirmAbandonedMembers(
+    inv,
+    doubts.filter(({ who }) => !known.some((d) => d.who === who)),
+  );
+}
+
+/**
+ * Resolves `.` and `..`: the copy gets the directory's name with an ending, and would otherwise lie
+ * inside the directory.
+ */
+const resolveDotSegments = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
+
+const isRescued = ({ rescuedFrom }: SurvivingMember): boolean => rescuedFrom !== undefined;
+
+function nameOf({ members }: SurvivingMember, id: bigint): string {
+  const name = members.find((m) => m.id === id)?.name ?? '';
+  return name === '' ? formatUnpaddedHexId(id) : quoteIfUnprintable(argumentToBytes(name));
+}
+
+/** @throws CommandError */
+function checkSameCluster(found: readonly SurvivingMember[]): void {
+  const [first] = found;
+  for (const [i, s] of found.entries()) {
+    if (s.clusterId !== first?.clusterId)
+      throw badArgsError(`${s.dataDir} is of cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} of ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`);
+    const twin = found.slice(0, i).find((o) => o.memberId === s.memberId);
+    if (twin !== undefined) throw badArgsError(`${s.dataDir} and ${twin.dataDir} are of the same member: give the newer copy alone`);
+  }
+  const removed = found.find((s) => s.removed.has(s.memberId));
+  if (removed !== undefined)
+    throw new CommandError(
+      ExitCode.Error,
+      `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot go on. The others may have later writes: look for their directories first. ` +
+        `If nothing else is left, start a new cluster with its data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
+    );
+  // Logs can be compared only up to the point where their members were separated.
+  for (const s of found)
+    for (const other of found)
+      if (s.removed.has(other.memberId)) {
+        const [own, left] = [nameOf(s, s.memberId), nameOf(other, other.memberId)];
+        throw new CommandError(
+          ExitCode.Error,
+          `nothing was done: for ${own} (${s.dataDir}), ${left} (${other.dataDir}) is no member any more. ` +
+            `${left} was removed, or ${own} went on alone in an earlier rescue. Each may have writes that the other has not, and only one can go on: give its directory alone. ` +
+            `If nothing was written on ${own} since that rescue, give the copy that was kept then (${s.dataDir}.before-rescue, or before-rescue in it) in place of its directory`,
+        );
+      }
+}
+
+/** A member that may still run, and the reason for that assumption. */
+interface PossiblyLiveMember {
+  readonly who: string;
+  readonly why: string;
+}
+
+/**
+ * Refuses to rescue a cluster that still serves, or with a running member, which may have the
+ * newest log.
+ *
+ * @returns members whose state is unknown
+ * @throws CommandError for members that run
+ */
+async function refuseLiveCluster(inv: CommandInvocation, newest: SurvivingMember, found: readonly SurvivingMember[]): Promise<readonly PossiblyLiveMember[]> {
+  const options = await clientOptionsFromFlags(inv.flags);
+  // The default endpoint is this machine's own member, which is stopped.
+  const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
+  const { members, strangers } = await checkCluster(
+    { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : [] },
+    {
+      timeoutMs: probeMs,
+      clusterId: newest.clusterId,
+      members: newest.members.map((m) => ({
+        ID: m.id,
+        name: m.name,
+        peerURLs: [...m.peerUrls],
+        clientURLs: [...m.clientUrls],
+        isLearner: m.isLearner,
+      })),
+    },
+  );
+  const known = members.map((m) => ({ ...m, who: nameOf(newest, m.id) }));
+  const answers = [...known, ...strangers.map((s) => ({ ...s, who: 'a member', takesPart: undefined }))];
+  const isServing = (m: Pick<MemberPresence, 'status' | 'takesPart'>): boolean =>
+    m.status === undefined ? m.takesPart === true : m.status.leader !== 0n;
+  // One that only its peers reach has no endpoint that could be named.
+  const serving = answers.find((m) => isServing(m) && m.endpoint !== undefined) ?? answers.find(isServing);
+  // The directories are locked here, so their members are stopped.
+  const isHere = (id: bigint): boolean => found.some((s) => s.memberId === id);
+  if (serving !== undefined) {
+    const now = await fetchCurrentMembers(inv, [serving, ...answers.filter(isServing)]);
+    const at =
+      serving.endpoint === undefined
+        ? `${serving.who} takes part in the cluster, say its peers`
+        : `the cluster has a leader, says ${serving.who} at ${serving.endpoint}`;
+    const servingIds = [...(now ?? []).map((m) => m.ID), ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? [])];
+    const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
+    // A member that went on alone has committed entries of its own, so its index proves nothing.
+    const isComparable = isRescued(newest) || !hasLeft(newest);
+    if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
+      throw new CommandError(
+        ExitCode.Error,
+        `${at}, but it was founded again without the data in ${newest.dataDir}, which may be the only copy. ` +
+          'Stop its members and give this command again to go on with this data: what was written there since is lost. ' +
+          // An etcd that starts empty beside restored members never gets their data, unless it is added anew.
+          `To go on with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
+      );
+    const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
+    const alone = found.find(hasLeft);
+    if (alone !== undefined) throw new CommandError(ExitCode.Error, `${at}: nothing is to be rescued. ${rejoinInstructions(inv, alone, isOut)}`);
+    throw new CommandError(
+      ExitCode.Error,
+      `${at}: nothing is to be rescued. ${
+        isOut
+          ? `It goes on without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start that with its old data, let it join with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
+            'If the others have lost their data and founded the cluster again, stop them instead, and give this command again'
+          : 'Start this member again with its data, or replace it: tsetcd cluster replace'
+      }`,
+    );
+  }
+  const running = answers.find((m) => m.status !== undefined);
+  if (running !== undefined)
+    throw new CommandError(
+      ExitCode.Error,
+      `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and look at its data directory too`,
+    );
+  const others = known.filter((m) => m.mayLive && !isHere(m.id));
+  const doubts = [...others, ...strangers.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
+  // The other members may have new addresses since this one stopped.
+  if (newest.members.some((m) => !isHere(m.id))) {
+    const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
+    if (url !== undefined) doubts.push({ who: 'another member', why: `somebody connects to ${url}, where only members look for this one` });
+  }
+  return doubts.map(({ who, why }) => ({
+    who,
+    why: quoteIfUnprintable(argumentToBytes(why)),
+  }));
+}
+
+/**
+ * Says how a member that was forced to go on alone returns to its former cluster, which serves.
+ * @param isOut  whether that cluster no longer lists it
+ */
+function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember, isOut: boolean): string {
+  const { dataDir, rescuedFrom: copy } = alone;
+  const name = nameOf(alone, alone.memberId);
+  const danger = `Do not start ${name} with ${dataDir}: it was forced to go on alone, and could end the members that serve.`;
+  const back = isOut ? `let ${name} join with an empty data directory: tsetcd server --join` : `replace ${name}: tsetcd cluster replace`;
+  if (copy === undefined || isOut)
+    return (
+      `${danger} Each side may have writes that the other lacks. ` +
+      `To go on with theirs, keep ${dataDir}, and ${back}. To go on with this data, stop the others first`
+    );
+  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Change that in its service's settings, too`;
+}
+
+/** The members of the cluster now; undefined when none tells, as through a gRPC proxy, which lists itself. */
+async function fetchCurrentMembers(inv: CommandInvocation, serving: readonly Pick<MemberPresence, 'endpoint'>[]): Promise<readonly Member[] | undefined> {
+  const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
+  if (endpoints.length === 0) return undefined;
+  try {
+    const { members } = await fetchMemberList({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }, probeMs);
+    return isGrpcProxyMemberList(members) ? undefined : members;
+  } catch (error) {
+    if (error instanceof RpcError) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Whether a cluster that serves does not know that the survivor ever served: then it was founded
+ * again, without its data. If the survivor has replaced a founder, that cluster waits for the founder instead.
+ */
+function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | undefined): boolean {
+  const own = newest.members.find((m) => m.id === newest.memberId);
+  const there = now?.find((m) => m.ID === newest.memberId);
+  if (there === undefined) return now?.some((m) => m.clientURLs.length === 0 && newest.removed.has(m.ID)) === true;
+  return there.clientURLs.length === 0 && own !== undefined && own.clientUrls.length > 0;
+}
+
+/**
+ * Whether the leader has committed less than the survivor knew to be committed, so that it cannot
+ * have its data. A new leader learns only in a moment how much is committed, so it is asked twice.
+ */
+async function isLeaderBehind(
+  inv: CommandInvocation,
+  newest: SurvivingMember,
+  answers: readonly Pick<MemberPresence, 'endpoint' | 'status'>[],
+): Promise<boolean> {
+  const leader = answers.find(({ status }) => status !== undefined && status.leader === status.header?.memberId);
+  if (leader?.endpoint === undefined || (leader.status?.raftIndex ?? 0) >= newest.commit) return false;
+  await new Promise((resolve) => setTimeout(resolve, newLeaderMs));
+  const again = await queryEndpoint(inv, leader.endpoint, (client) => client.call(Maintenance.status, {}, { timeoutMs: probeMs }));
+  return again !== undefined && again.leader === again.header?.memberId && again.raftIndex < newest.commit;
+}
+
+/** Asks one member; undefined when it does not answer. */
+async function queryEndpoint<T>(inv: CommandInvocation, endpoint: string, ask: (client: Client) => Promise<T>): Promise<T | undefined> {
+  const client = new Client({ ...(await clientOptionsFromFlags(inv.flags)), endpoints: [endpoint] });
+  try {
+    return await ask(client);
+  } catch (error) {
+    if (error instanceof RpcError) return undefined;
+    throw error;
+  } finally {
+    client.close();
+  }
+}
+
+/** @throws CommandError unless the user has confirmed that these members may be abandoned */
+function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly PossiblyLiveMember[]): void {
+  if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;
+  throw new CommandError(
+    ExitCode.Error,
+    `nothing was done: other members may run, and the cluster may serve.\n${doubts.map(({ who, why }) => `  ${who}: ${why}\n`).join('')}` +
+      'Name them with --endpoints as they are reached from here, and give the login and certificates that they want (--user, --cacert, --cert, --key). ' +
+      'Only when it is sure that they are lost: --end-other-members. A member that runs after all ends then for good, with all writes that it alone has.',
+  );
+}
+
+const entriesText = (n: number): string => (n === 1 ? '1 entry' : `${n} entries`);
+
+function formatRescueReport({ found, beyond, room }: SurvivingData, newest: SurvivingMember, doubts: readonly PossiblyLiveMember[]): string {
+  const name = (id: bigint): string => nameOf(newest, id);
+  const isHere = (m: { readonly id: bigint }): boolean => found.some((s) => s.memberId === m.id);
+  const namesOf = (members: SurvivingMember['members']): string =>
+    members
+      .map((m) => name(m.id))
+      .sort()
+      .join(', ');
+  const away = newest.members.filter((m) => !isHere(m));
+  const gone = namesOf(away);
+  const silent = namesOf(away.filter((m) => !doubts.some(({ who }) => who === name(m.id))));
+  const voters = newest.members.filter((m) => !m.isLearner);
+  // After a rescue, a member is alone in its cluster, and cannot find the others again. One that lacks
+  // acknowledged writes does not start.
+  const here = voters.filter((m) => found.some((s) => s.memberId === m.id && !isRescued(s) && s.lost === undefined));
+  const lines = [`Cluster ${formatUnpaddedHexId(newest.clusterId)}, ${newest.members.length} members:`];
+  for (const s of found) {
+    lines.push(
+      `  ${name(s.memberId)}: log up to index ${s.lastIndex} of term ${s.lastTerm}${s === newest && found.length > 1 ? ', the newest' : ''} (${s.dataDir}${isRescued(s) ? ', rescued already, and nothing was written since' : ''})`,
+    );
+    if (s.lost !== undefined) lines.push(`    It lacks writes that were acknowledged: ${s.lost}`);
+  }
+  if (silent !== '') lines.push(`  ${silent}: no data directory given, and no answer`);
+  for (const { who, why } of doubts) lines.push(`  ${who}: may run; ${why}`);
+  if (here.length > voters.length / 2 && voters.length > 1)
+    lines.push('', `${namesOf(here)} are a majority: started with their data at their old addresses they serve, and nothing is lost.`);
+  lines.push('', `Going on with ${name(newest.memberId)} alone:`);
+  const open = newest.lastIndex - newest.commit;
+  lines.push(
+    open > 0
+      ? `  Everything on its log is kept, also its end (${entriesText(open)}), of which it did not know yet whether a majority had it.`
+      : '  Everything on its log is kept.',
+  );
+  for (const s of found) {
+    const more = beyond.get(s) ?? 0;
+    if (s !== newest && more > 0)
+      lines.push(
+        `  ${name(s.memberId)} has ${entriesText(more)} of an older term that are lost: no majority ever had them, so nobody was told that they were written.`,
+      );
+  }
+  if (gone !== '')
+    lines.push(
+      `  Writes that only ${gone} had are lost; how many cannot be told from here.`,
+      '  No answer is no proof: if they serve where this machine does not reach them, two clusters go on, each with its own writes.',
+    );
+  const dropped = namesOf(newest.members.filter((m) => m.id !== newest.memberId));
+  if (dropped !== '')
+    lines.push(
+      `  No members any more: ${dropped}. They can join again, with empty data directories.`,
+      '  One member is left then, and none may fail until others have joined.',
+    );
+  if (room !== undefined)
+    lines.push(
+      `  Its directory is copied first, which takes up to ${humanBytes(room.bytes)}; ${humanBytes(room.freeBytes)} are free on that disk.`,
+    );
+  return `${lines.join('\n')}\n`;
+}

@@ -1,0 +1,105 @@
+/**
+ * Changes many keys according to a plan: shows it, asks for confirmation if necessary, and carries
+ * out exactly what was shown.
+ */
+import type { KeyConflict, PlannedChange } from '../../bulk/planned-change.ts';
+import { confirmWithPreview, type ConfirmationLevel } from '../cli/confirm.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
+import { quoteIfUnprintable } from '../../base/text/quote.ts';
+import { RevisionGuardedWriter, listedKeysMax } from './guarded-writes.ts';
+import { KeyChangePlan } from './key-change-plan.ts';
+
+/** Maximum number of keys that `--dry-run` names, since there the names are the purpose. */
+const dryRunKeysMax = 10_000;
+
+const actionVerbs: Readonly<Record<PlannedChange['sign'], string>> = { '+': 'create', '-': 'delete', '~': 'change', '>': 'move' };
+
+function countsText(changes: Readonly<Partial<Record<string, number>>>): string {
+  const parts = Object.entries(actionVerbs).flatMap(([sign, deed]) => (changes[sign] === undefined ? [] : [`${deed} ${changes[sign]}`]));
+  return parts.length === 0 ? 'change nothing' : parts.join(', ');
+}
+
+const doneText = (changes: RevisionGuardedWriter['done']): string =>
+  countsText(changes)
+    .replace(/\b(create|delete|change|move)\b/g, '$1d')
+    .replace('changed nothing', 'nothing to do');
+
+/** Keys that prevent the plan; the first ones by name. */
+export class ConflictingKeys {
+  count = 0;
+  #leased = 0;
+  readonly names: string[] = [];
+
+  add(key: Uint8Array, leased = false): void {
+    if (leased) this.#leased++;
+    if (++this.count <= listedKeysMax) this.names.push(quoteIfUnprintable(key));
+  }
+
+  /** Lists them on standard error. */
+  list(): void {
+    const more = this.count - this.names.length;
+    writeStderr(`${this.names.map((name) => `  ${name}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`);
+  }
+
+  /** @throws CommandError when there are any */
+  refuse(): void {
+    const [name] = this.names;
+    if (name === undefined) return;
+    if (this.count > 1) this.list();
+    const others = this.#leased === 0 ? 'with other values' : 'with other values or leases';
+    const other = this.#leased === 0 ? 'with another value' : 'under another lease';
+    const they =
+      this.count === 1
+        ? `${name} is there ${other}: --overwrite changes it`
+        : `${this.count} keys are there ${others}: --overwrite changes them`;
+    throw new CommandError(ExitCode.Error, `${they}. Nothing more was written`);
+  }
+}
+
+/**
+ * Makes a plan from `changes`, shows it, asks for confirmation if necessary, and carries it out.
+ * @throws CommandError when keys prevent the plan, and nothing was written; or when somebody else
+ * changed some of its keys meanwhile, which were skipped
+ */
+export async function confirmAndApplyPlan(inv: CommandInvocation, changes: AsyncIterable<PlannedChange | KeyConflict>, weight: ConfirmationLevel = 'usual'): Promise<void> {
+  const plan = new KeyChangePlan();
+  const items: string[] = [];
+  const itemsMax = inv.flags.bool('dry-run') ? dryRunKeysMax : listedKeysMax;
+  let total = 0;
+  let made = false;
+  const make = async (): Promise<void> => {
+    made = true;
+    const conflicts = new ConflictingKeys();
+    for await (const change of changes) {
+      if (change.sign === '!') {
+        conflicts.add(change.key, change.leased);
+        continue;
+      }
+      if (++total <= itemsMax) items.push(`${change.sign} ${quoteIfUnprintable(change.key)}`);
+      plan.add(change);
+    }
+    conflicts.refuse();
+  };
+  try {
+    const look = async () => {
+      await make();
+      return { deed: countsText(plan.counts), items, more: total - items.length };
+    };
+    if (!(await confirmWithPreview(inv, look, { weight }))) return;
+    if (!made) await make();
+    const writes = new RevisionGuardedWriter(inv);
+    try {
+      for (const batch of plan.batches()) await writes.write(batch);
+    } catch (error) {
+      if (Object.keys(writes.done).length > 0) writeStdout(`${doneText(writes.done)}, of ${pluralizeCount(total, 'key')}\n`);
+      throw error;
+    }
+    writeStdout(`${doneText(writes.done)}\n`);
+    writes.reportSkippedKeys('meanwhile', 'command');
+  } finally {
+    plan.close();
+  }
+}

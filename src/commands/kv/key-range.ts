@@ -1,0 +1,63 @@
+/** Keys and ranges in the arguments and flags of get, del and watch. */
+import { isatty } from 'node:tty';
+import { prefixEnd } from '../../base/bytes.ts';
+import { badArgsError } from '../process/exit.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr } from '../process/output.ts';
+import { quote, argumentToBytes } from '../../base/text/quote.ts';
+
+const zero = new Uint8Array(1);
+const none = new Uint8Array(0);
+
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+/**
+ * Refuses `--prefix` together with `--from-key`, and a range end with either of them.
+ * @throws CommandError
+ */
+export function checkRangeFlags(flags: ParsedFlags, args: readonly string[]): void {
+  if (flags.bool('prefix') && flags.bool('from-key'))
+    throw badArgsError('`--prefix` and `--from-key` cannot be set at the same time, choose one');
+  if (args.length > 1 && (flags.bool('prefix') || flags.bool('from-key')))
+    throw badArgsError('too many arguments, only accept one argument when `--prefix` or `--from-key` is set');
+}
+
+/**
+ * The range of `KEY [RANGE_END]` with `--prefix` and `--from-key`. The empty prefix means every
+ * key.
+ */
+export function parseKeyRange(flags: ParsedFlags, args: readonly string[]): KeyRange {
+  const key = argumentToBytes(args[0] ?? '');
+  if (flags.bool('prefix')) return prefixRange(key);
+  if (flags.bool('from-key')) return { key: key.length === 0 ? zero : key, rangeEnd: zero };
+  return { key, rangeEnd: args.length > 1 ? argumentToBytes(args[1] ?? '') : none };
+}
+
+/** All keys with a prefix; with the empty one, all keys. */
+export function prefixRange(prefix: Uint8Array): KeyRange {
+  return prefix.length === 0 ? { key: zero, rangeEnd: zero } : { key: prefix, rangeEnd: prefixEnd(prefix) };
+}
+
+/**
+ * etcdctl silently ignores the words after the second argument of `put` and `get`, which usually are
+ * the rest of an unquoted value. They are an error in `shell` and elsewhere a warning on a
+ * terminal; the output of scripts stays that of etcdctl.
+ * @throws CommandError
+ */
+export function reportExtraArgs(inv: CommandInvocation, words: readonly string[]): void {
+  const [first] = words;
+  if (first === undefined || !inv.isTsetcd) return;
+  const what = `${quote(first)}${words.length > 1 ? ` and ${words.length - 1} more` : ''}`;
+  const advice = 'put a key or a value that contains spaces in quotes';
+  if (inv.program.shell !== undefined && !first.startsWith('#')) throw badArgsError(`unexpected argument ${what}: ${advice}`);
+  if (inv.program.shell === undefined && isatty(2)) writeStderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
+}
+
+/** Gives a person a hint if the command matched no key for a likely reason. */
+export async function explainNoMatch(inv: CommandInvocation): Promise<void> {
+  if (inv.showsHints) await (await import('./key-hints.ts')).printNoMatchHint(inv);
+}

@@ -1,0 +1,90 @@
+/** Asks the members when a key was changed and by which user, for `history` and `watch`. */
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { RpcError } from '../../api/status.ts';
+import { Client } from '../../client/client.ts';
+import type { KeyChange } from '../../bulk/key-history.ts';
+import { type RevisionTimeAndUser, fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
+import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+
+/** Time and user of each revision, as far as the members know them. */
+export type RevisionInfoMap = ReadonlyMap<number, RevisionTimeAndUser>;
+
+/** The columns for these data: none if no time is known, and only one if no change has a user. */
+export function timeAndUserColumns(steps: readonly KeyChange[], known: RevisionInfoMap): (kv: KeyValue) => string[] {
+  const hasUsers = steps.some(({ kv }) => known.get(kv.modRevision)?.user);
+  return ({ modRevision }) => {
+    if (known.size === 0) return [];
+    const written = known.get(modRevision);
+    return [
+      written?.time === undefined ? 'unknown' : formatIsoTime(written.time),
+      ...(hasUsers ? [quoteIfUnprintable(argumentToBytes(written?.user || '-'))] : []),
+    ];
+  };
+}
+
+export function formatIsoTime(time: Date): string {
+  return time.toISOString().replace('.000Z', 'Z');
+}
+
+const revisionsWithoutTime = (known: RevisionInfoMap, revisions: readonly number[]): readonly number[] =>
+  revisions.filter((revision) => known.get(revision)?.time === undefined);
+
+/** Maximum time to wait for a member that is not the connected one, ms. It may be down. */
+const otherMemberTimeoutMs = 2000;
+/** A member that did not answer is left out for this long, ms. */
+const skipUnreachableMs = 60_000;
+
+/** Asks the connected member first, then the others for revisions that it does not know. */
+export class RevisionInfoFetcher {
+  readonly #inv: CommandInvocation;
+  /** A client for each endpoint. They stay open, since each new one would log in again. */
+  #members: Promise<ReadonlyMap<string, Client>> | undefined;
+  /** When each member last did not answer, by `performance.now()`; by endpoint. */
+  readonly #silent = new Map<string, number>();
+
+  constructor(inv: CommandInvocation) {
+    this.#inv = inv;
+  }
+
+  /** Returns what is known of revisions at which this key was changed. */
+  async ask(key: Uint8Array, revisions: readonly number[]): Promise<RevisionInfoMap> {
+    const { commandTimeoutMs } = this.#inv;
+    const client = await this.#inv.client();
+    const known = new Map<number, RevisionTimeAndUser>();
+    /** @returns whether the member answered */
+    const ask = async (from: Client, timeoutMs: number): Promise<boolean> => {
+      try {
+        for (const [revision, written] of await fetchRevisionTimesAndUsers(from, key, revisionsWithoutTime(known, revisions), { timeoutMs }))
+          if (written.time !== undefined || !known.has(revision)) known.set(revision, written);
+        return true;
+      } catch (error) {
+        // The changes themselves were read, so show them without times.
+        if (!(error instanceof RpcError)) throw error;
+        return false;
+      }
+    };
+    await ask(client, commandTimeoutMs);
+    if (revisionsWithoutTime(known, revisions).length === 0 || client.endpoints.length < 2) return known;
+    const members = [...(await (this.#members ??= this.#connect(client.endpoints)))];
+    await Promise.all(
+      members
+        .filter(([endpoint]) => performance.now() - (this.#silent.get(endpoint) ?? -Infinity) > skipUnreachableMs)
+        .map(async ([endpoint, one]) => {
+          if (!(await ask(one, Math.min(otherMemberTimeoutMs, commandTimeoutMs)))) this.#silent.set(endpoint, performance.now());
+        }),
+    );
+    return known;
+  }
+
+  async #connect(endpoints: readonly string[]): Promise<ReadonlyMap<string, Client>> {
+    const options = await clientOptionsFromFlags(this.#inv.flags);
+    return new Map([...new Set(endpoints)].map((endpoint) => [endpoint, new Client({ ...options, endpoints: [endpoint] })]));
+  }
+
+  /** Closes the connections that it has opened. */
+  async close(): Promise<void> {
+    for (const one of (await this.#members)?.values() ?? []) one.close();
+  }
+}

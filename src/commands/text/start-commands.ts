@@ -1,0 +1,115 @@
+/** The command lines that start a new member on its machine. */
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
+import { defaultQuotaBytes } from '../../server/apply/quota.ts';
+
+/** Quotes a word for a shell if necessary. */
+export const quoteShellWord = (text: string): string => (/^[\w@%+=:,./[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** Placeholders for certificate files, whose names differ on each machine. */
+const clientFiles = ' --cert-file server.crt --key-file server.key';
+/** With this flag, a member accepts only clients that have a certificate. */
+const clientCaFlag = ' --trusted-ca-file ca.crt';
+const peerFiles = ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file ca.crt';
+const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
+
+/** No member reports these, so a printed command line cannot contain them. */
+export const otherSettingsHint = 'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention.';
+
+/** Empty for the default, and if the quota is unknown (0). */
+const quotaFlag = (bytes: number): string => (bytes === 0 || bytes === defaultQuotaBytes ? '' : ` --quota-backend-bytes=${bytes}`);
+
+export interface JoinCommandOptions {
+  readonly name: string;
+  readonly dataDir: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrl: string;
+  /** Client URLs of the existing members. */
+  readonly join: readonly string[];
+  readonly how?: ClusterAuthMethod | undefined;
+}
+
+/** How the cluster was reached; a new member needs the same. */
+export interface ClusterAuthMethod {
+  /** The user that logged in; empty without a login. */
+  readonly user: string;
+  /** Whether a client certificate was shown. */
+  readonly certificate: boolean;
+}
+
+function tlsFileFlags(clientUrl: string, peerUrls: readonly string[], how: ClusterAuthMethod | undefined): string {
+  const isPeerSecure = isSecure(peerUrls);
+  // Without an authority for peers, the new member needs the one for clients to verify the other
+  // members.
+  const asksClients = how?.certificate !== false || !isPeerSecure;
+  const forClients = isSecure([clientUrl]) ? `${clientFiles}${asksClients ? clientCaFlag : ''}` : '';
+  return `${forClients}${isPeerSecure ? peerFiles : ''}`;
+}
+
+/** The command line with which a member joins in one step. */
+export function formatJoinCommand({ name, dataDir, peerUrls, clientUrl, join, how }: JoinCommandOptions): string {
+  const login = (how?.user ?? '') === '' ? '' : ` --join-user ${quoteShellWord(how?.user ?? '')} --join-password-file password.txt`;
+  return (
+    `tsetcd server --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --join ${quoteShellWord(join.join(','))} ` +
+    `--listen-peer-urls ${quoteShellWord(peerUrls.join(','))} --listen-client-urls ${quoteShellWord(clientUrl)}${login}${tlsFileFlags(clientUrl, peerUrls, how)}`
+  );
+}
+
+/**
+ * The client URLs of a member as other machines reach them. Many members advertise `localhost`,
+ * which is etcd's default; then the host of their peer URL is right.
+ */
+export function reachableClientUrls(clientUrls: readonly string[], peerUrls: readonly string[]): readonly string[] {
+  const peer = peerUrls.find((url) => url.startsWith('http') && !isLoopback(urlHostname(url)));
+  const [, host] = /^https?:\/\/(\[[^\]]*\]|[^:/]*)/.exec(peer ?? '') ?? [];
+  if (host === undefined) return clientUrls;
+  return clientUrls.map((url) => (isLoopback(urlHostname(url)) ? url.replace(/^(https?:\/\/)(\[[^\]]*\]|[^:/]*)/, `$1${host}`) : url));
+}
+
+const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
+
+/**
+ * The client port of a new member: a preferred one, unless the members on the same machine have that
+ * already. Next in line is the port before its peer port, as in 2379 and 2380.
+ */
+function chooseClientPort(preferred: readonly number[], peerUrls: readonly string[], members: readonly Member[]): number {
+  const machineOf = (url: string): string => (isLoopback(urlHostname(url)) ? 'localhost' : urlHostname(url));
+  const machines = new Set(peerUrls.map(machineOf));
+  const neighbours = members.filter((m) => m.peerURLs.some((url) => machines.has(machineOf(url))));
+  const taken = new Set([...peerUrls, ...neighbours.flatMap((m) => [...m.clientURLs, ...m.peerURLs])].map(portOf));
+  const peerPort = portOf(peerUrls[0] ?? '');
+  const choices = [...preferred, peerPort - 1, ...Array.from({ length: taken.size + 1 }, (_, i) => peerPort + 1 + i)];
+  return choices.find((port) => port > 0 && !taken.has(port)) ?? 2379;
+}
+
+/**
+ * @param members  of the cluster; may contain the new one, which is recognised by its URLs
+ * @param replaced  client URLs of the member whose place it takes: clients may know its port
+ * @param quotaBytes  as the members report it; 0 if unknown
+ */
+export function formatMemberStartCommands(
+  name: string,
+  peerUrls: readonly string[],
+  members: readonly Member[],
+  how?: ClusterAuthMethod,
+  replaced: readonly string[] = [],
+  quotaBytes = 0,
+): string {
+  const join = [...new Set(members.flatMap((m) => reachableClientUrls(m.clientURLs, m.peerURLs)))];
+  // Assume the same scheme and client port as for the other members.
+  const [, scheme = 'http://', port = '2379'] = /^(https?:\/\/).*:(\d+)$/.exec(join[0] ?? '') ?? [];
+  const host = /^https?:\/\/(.*):\d+$/.exec(peerUrls[0] ?? '')?.[1] ?? 'ADDRESS';
+  const own = `${scheme}${host}:${chooseClientPort([...replaced.map(portOf), Number(port)], peerUrls, members)}`;
+  const peers = quoteShellWord(peerUrls.join(','));
+  const dataDir = `/var/lib/${name.replace(/[^\w.-]/g, '_')}.etcd`;
+  const initial = members.flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`)).join(',');
+  const files = tlsFileFlags(own, peerUrls, how);
+  return (
+    `Start it on its machine, with an empty data directory${files === '' ? '' : ' and its certificates'}:\n\n` +
+    `  ${formatJoinCommand({ name, dataDir, peerUrls, clientUrl: own, join, how })}${quotaFlag(quotaBytes)}\n\n` +
+    `or an etcd, of the version that the others have:\n\n` +
+    `  etcd --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --initial-cluster-state existing --initial-cluster ${quoteShellWord(initial)} --listen-peer-urls ${peers} ` +
+    `--initial-advertise-peer-urls ${peers} --listen-client-urls ${quoteShellWord(own)} --advertise-client-urls ${quoteShellWord(own)}${files}${quotaFlag(quotaBytes)}\n\n` +
+    `${otherSettingsHint}\n\n`
+  );
+}

@@ -1,0 +1,194 @@
+/**
+ * Finds out what keeps the cluster from serving, by a question that each member answers at once,
+ * without the others.
+ */
+import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
+import { Code, errors, RpcError } from '../../api/status.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import type { ClusterAccess } from '../access.ts';
+import type { ClusterProblem } from '../protocol.ts';
+import { fetchMemberList, rootCauseMessage, reachableMemberUrls } from './cluster.ts';
+import { mapWithConcurrency } from './request.ts';
+
+const statusMs = 2_000;
+/** Endpoints that are asked when one knows no leader. */
+const endpointsMax = 16;
+/**
+ * Members answer that question at once. When several are asked whether there is a leader, one that is
+ * cut off without a word holds the answer up for no longer than this, ms.
+ */
+const silentMs = 1_000;
+/** Known addresses of the members are used for this long, ms. */
+const addressesMs = 60_000;
+
+interface Addresses {
+  readonly at: number;
+  readonly clusterId: bigint | undefined;
+  /** The client URLs of all members. */
+  readonly urls: readonly string[];
+}
+const addresses = new WeakMap<ClusterAccess, Addresses>();
+
+export async function detectClusterProblem(access: ClusterAccess, signal: AbortSignal): Promise<ClusterProblem | undefined> {
+  const options = { timeoutMs: statusMs, signal };
+  let silence: unknown;
+  try {
+    const status = await access.client.status(options);
+    await noteAddresses(access, status.header?.clusterId, options);
+    if (status.leader !== 0n) {
+      if (hasAlternativeEndpoints(access)) await useEndpointsWithLeader(access, options);
+      return alarmProblem(status);
+    }
+  } catch (error) {
+    // A member that refuses this visitor still runs.
+    if (!(error instanceof RpcError) || (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded)) return undefined;
+    silence = error;
+  }
+  if (await useEndpointsWithLeader(access, options)) return undefined;
+  // One member may hang while others answer that they have no leader.
+  if (silence !== undefined && !(await isClusterLeaderless(access, options)))
+    return (await failOverToOtherMembers(access, options)) ? undefined : { kind: 'silent', detail: rootCauseMessage(silence) };
+  const hasLeader = ({ leader }: StatusResponse): boolean => leader !== 0n;
+  const others = await findSameClusterUrls(access, options, hasLeader);
+  if (others.length === 0) return { kind: 'no-leader' };
+  if (access.use === undefined) return { kind: 'cut-off' };
+  access.use(others);
+  return undefined;
+}
+
+/** Endpoints that get no calls, since others are better. */
+const excludedEndpoints = new WeakMap<ClusterAccess, readonly string[]>();
+
+/** Whether there is a choice between endpoints. */
+export const hasAlternativeEndpoints = (access: ClusterAccess): boolean => access.client.endpoints.length > 1 || excludedEndpoints.has(access);
+
+/**
+ * Leaves out members that have lost the others, who go on without them: such a member holds calls back
+ * until their timeout, and answers others with old data. It gets calls again when it knows a leader.
+ * While nobody knows one, members that do not answer are left out.
+ * @returns whether one of the endpoints knows a leader
+ */
+export async function useEndpointsWithLeader(access: ClusterAccess, options: CallOptions): Promise<boolean> {
+  const { endpoints } = access.client;
+  const all = [...new Set([...endpoints, ...(excludedEndpoints.get(access) ?? [])])];
+  const knowLeader = await mapWithConcurrency(all.slice(0, endpointsMax), endpointsMax, (endpoint) =>
+    access
+      .member([endpoint])
+      .status(withShortTimeout(options))
+      .then(
+        ({ leader }) => leader !== 0n,
+        () => undefined,
+      ),
+  );
+  const hasLed = knowLeader.includes(true);
+  /** What members say that are left out: that they know no leader, or nothing. */
+  const worst = hasLed ? false : undefined;
+  const lost = knowLeader.every((one) => one === undefined) ? [] : all.filter((_, i) => knowLeader[i] === worst);
+  const led = all.filter((endpoint) => !lost.includes(endpoint));
+  // Another question may have changed the endpoints meanwhile.
+  if (access.use === undefined || led.join() === endpoints.join() || access.client.endpoints.join() !== endpoints.join()) return hasLed;
+  if (lost.length > 0) excludedEndpoints.set(access, lost);
+  else excludedEndpoints.delete(access);
+  access.use(led);
+  return hasLed;
+}
+
+const withShortTimeout = (options: CallOptions): CallOptions => ({ ...options, timeoutMs: Math.min(options.timeoutMs ?? Infinity, silentMs) });
+
+/** Whether members answer, and none of them knows a leader. */
+export async function isClusterLeaderless(access: ClusterAccess, options: CallOptions): Promise<boolean> {
+  let answers = 0;
+  const given = access.client.endpoints.slice(0, endpointsMax).map((endpoint) => [endpoint]);
+  const led = await findRespondingUrls(access, given, withShortTimeout(options), ({ leader }) => {
+    answers++;
+    return leader !== 0n;
+  });
+  return answers > 0 && led.length === 0;
+}
+
+/**
+ * Passes on an answer that needs a leader. Without one, members hold the question back until its
+ * timeout.
+ * @throws RpcError at once if there is no leader
+ */
+export async function failFastWithoutLeader<T>(access: ClusterAccess, options: CallOptions, answer: Promise<T>): Promise<T> {
+  if (await Promise.race([answer.then(() => false), isClusterLeaderless(access, options)])) throw new RpcError(errors.noLeader);
+  return answer;
+}
+
+/** Returns the URLs of the members that answer, and whose status is right. */
+async function findRespondingUrls(
+  access: ClusterAccess,
+  members: readonly (readonly string[])[],
+  options: CallOptions,
+  isRight: (status: StatusResponse) => boolean = () => true,
+): Promise<readonly string[]> {
+  const found = await mapWithConcurrency(members, endpointsMax, (urls) =>
+    access
+      .member(urls)
+      .status(options)
+      .then(
+        (status) => (isRight(status) ? urls : []),
+        () => [],
+      ),
+  );
+  return found.flat();
+}
+
+/**
+ * Returns the URLs at which members of the same cluster answer. What a member advertises, such as
+ * `http://localhost:2379`, may lead to another cluster from here.
+ */
+async function findSameClusterUrls(
+  access: ClusterAccess,
+  options: CallOptions,
+  isRight: (status: StatusResponse) => boolean = () => true,
+): Promise<readonly string[]> {
+  const { urls, clusterId } = addresses.get(access) ?? { urls: [], clusterId: undefined };
+  const each = urls.map((url) => [url]);
+  return findRespondingUrls(access, each, options, (status) => status.header?.clusterId === clusterId && isRight(status));
+}
+
+async function noteAddresses(access: ClusterAccess, clusterId: bigint | undefined, options: CallOptions): Promise<void> {
+  const now = performance.now();
+  const known = addresses.get(access);
+  if (known !== undefined && (await hasClusterChanged(access, known, clusterId, options))) {
+    // The former cluster may still answer elsewhere: its members must get no more calls.
+    access.use?.(access.network.endpoints);
+    excludedEndpoints.delete(access);
+    addresses.delete(access);
+    return;
+  }
+  if ((known?.at ?? -Infinity) + addressesMs > now) return;
+  const members = await fetchMemberList(access, options).catch(() => []);
+  // A single member has no others. With default flags, all such clusters have the same id.
+  const urls = members.length === 1 ? [] : members.flatMap((m) => reachableMemberUrls(access, m));
+  if (members.length > 0) addresses.set(access, { at: now, clusterId, urls });
+}
+
+/** Whether the given endpoints lead to another cluster than before, perhaps after a silence. */
+async function hasClusterChanged(access: ClusterAccess, known: Addresses, clusterId: bigint | undefined, options: CallOptions): Promise<boolean> {
+  if (clusterId !== known.clusterId) return true;
+  if (access.use === undefined) return false;
+  const given = access.network.endpoints;
+  if (access.client.endpoints.every((endpoint) => given.includes(endpoint))) return false;
+  const each = given.slice(0, endpointsMax).map((endpoint) => [endpoint]);
+  return (await findRespondingUrls(access, each, options, ({ header }) => header?.clusterId !== known.clusterId)).length > 0;
+}
+
+/**
+ * Looks for members behind other endpoints than those that were given, and goes on with them.
+ * Returns whether there are any.
+ */
+async function failOverToOtherMembers(access: ClusterAccess, options: CallOptions): Promise<boolean> {
+  if (access.use === undefined) return false;
+  const others = await findSameClusterUrls(access, options);
+  access.use([...new Set([...access.client.endpoints, ...others])]);
+  return others.length > 0;
+}
+
+function alarmProblem({ errors }: StatusResponse): ClusterProblem | undefined {
+  const text = errors.join();
+  if (text.includes('NOSPACE')) return { kind: 'no-space' };
+  return text.includes('CORRUPT') ? { kind: 'corrupt' } : undefined;
+}

@@ -1,0 +1,138 @@
+/** Copies or renames a key, or all keys below a folder. */
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../../protocol.ts';
+import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
+import { toDisplayString } from '../bytes.ts';
+import { KeyNameList } from './key-name-list.tsx';
+import { Dialog, Notice } from '../components.tsx';
+import { useNavigationGuard } from '../route.ts';
+import { callConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+/** Names that are shown of keys in the way, or of skipped ones. */
+const shownMax = 20;
+
+export interface CopyMoveDialogProps {
+  readonly what: 'copy' | 'move';
+  readonly from: JsonBytes;
+  /** Whether `from` is a single key, not a prefix. */
+  readonly one: boolean;
+  /** `to` is the new name or prefix; undefined if nothing was changed. */
+  readonly onClose: (to: JsonBytes | undefined) => void;
+}
+
+export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps): JSX.Element {
+  const { about, button, planned, halfway } = t.transfer[what];
+  const [to, setTo] = useState(typeof from === 'string' ? from : '');
+  const [plan, setPlan] = useState<BatchPlan & { readonly overwrite: boolean }>();
+  const [error, setError] = useState('');
+  const [planning, setPlanning] = useState(false);
+  /** The user takes back what was done. */
+  const [returning, setReturning] = useState(false);
+  const { id, state, error: failure, busy: writing, begun, run, stop } = useBatchRunner();
+  const busy = planning || writing;
+  const isOver = !writing && state?.end === true;
+  const isHalfway = begun && !writing && !isOver;
+  useNavigationGuard(() => begun && !isOver);
+  // What is unfinished can be finished or undone later.
+  useEffect(() => () => markBatchDialogClosed(id), []);
+  const batch = (overwrite: boolean): CopyMoveBatch => ({ what, from, to, one, overwrite });
+  const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
+    setReturning(back);
+    const end = await run({ batch: batch(overwrite), revision, back });
+    if (end?.end === true && end.lost === 0) onClose(back ? undefined : to);
+  };
+  /** Plans the change. A single key is copied at once if nothing is in its way. */
+  const look = async (overwrite: boolean): Promise<void> => {
+    setError('');
+    setPlanning(true);
+    // Overwrite only the keys that were in the way when the user was asked.
+    const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
+    const found = await callConsoleApi('plan', question).finally(() => setPlanning(false));
+    setPlan({ ...found, overwrite });
+    if (found.conflicts === 0 && found.total === 0) setError(t.transfer.nothing);
+    else if (one && found.conflicts === 0) await carryOut(found, overwrite);
+  };
+  const attempt = (step: Promise<void>): void => void step.catch((problem: Error) => setError(problem.message));
+  const ready = plan !== undefined && plan.conflicts === 0 && plan.total > 0;
+  const problem = error || failure;
+  /** Whether nobody can tell any more what was done. */
+  const isForgotten = problem.includes('compacted');
+  // Closing the dialog while it writes would leave the keys half done without a word.
+  const close = (): void => (writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : to));
+  const counted = returning ? t.remove.undoing(state?.done ?? 0) : t.batch.progress(state?.done ?? 0, plan?.total ?? 0);
+  const progress = formatBatchProgress(state, counted);
+  const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
+  return (
+    <Dialog title={`${button}: ${toDisplayString(from)}`} onClose={close}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          attempt(ready ? carryOut(plan, plan.overwrite, returning) : look(false));
+        }}
+      >
+        <p>{about}</p>
+        <label>
+          {one ? t.transfer.newName : t.transfer.newPrefix}
+          <input
+            class="mono"
+            value={to}
+            autoFocus
+            autocomplete="off"
+            spellcheck={false}
+            disabled={isOver}
+            // A disabled field would lose the focus.
+            readOnly={busy || isHalfway}
+            onInput={(event) => {
+              setTo(event.currentTarget.value);
+              setPlan(undefined);
+            }}
+          />
+        </label>
+        {ready && !one && !begun && (
+          <>
+            <p>{planned(plan.total)}</p>
+            <KeyNameList keys={plan.keys} total={plan.total} />
+          </>
+        )}
+        {plan !== undefined && plan.conflicts > 0 && (
+          <>
+            <Notice kind="bad">{t.transfer.conflicts(plan.conflicts)}</Notice>
+            <KeyNameList keys={plan.inTheWay.slice(0, shownMax)} total={plan.conflicts} />
+          </>
+        )}
+        {problem !== '' && <Notice kind="bad">{isForgotten ? t.batch.compacted : problem}</Notice>}
+        {isHalfway && (
+          <Notice kind="bad">{returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}</Notice>
+        )}
+        {isOver && (
+          <>
+            <Notice kind="bad">{returning ? t.transfer.notBack(state.lost) : t.transfer.left(state.lost)}</Notice>
+            <KeyNameList keys={state.lostKeys.slice(0, shownMax)} total={state.lost} />
+          </>
+        )}
+        <footer>
+          <button type="button" onClick={close}>
+            {writing ? t.batch.stop : begun ? t.close : t.cancel}
+          </button>
+          {plan !== undefined && plan.conflicts > 0 && (
+            <button type="button" class="danger" disabled={busy} onClick={() => attempt(look(true))}>
+              {t.transfer.overwrite}
+            </button>
+          )}
+          {isHalfway && !isForgotten && !returning && plan !== undefined && (
+            <button type="button" onClick={() => attempt(carryOut(plan, plan.overwrite, true))}>
+              {t.transfer.goBack}
+            </button>
+          )}
+          {!isOver && !isForgotten && (
+            <button type="submit" class="primary" disabled={busy || to === '' || to === from}>
+              {planning ? t.edit.checking : writing ? progress : next}
+            </button>
+          )}
+        </footer>
+      </form>
+    </Dialog>
+  );
+}

@@ -1,0 +1,102 @@
+/** Deletes keys: lists them first, and deletes only those that have not changed since. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { KeyBatchOperation, JsonBytes, AccessRange, DisplayedKeyRevision } from '../../protocol.ts';
+import { rememberDeletionForUndo, formatBatchProgress, useBatchRunner } from './batch.ts';
+import { toDisplayString } from '../bytes.ts';
+import { KeyNameList } from './key-name-list.tsx';
+import { Dialog, Notice, usePolling } from '../components.tsx';
+import { useNavigationGuard } from '../route.ts';
+import { callConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+/** To delete a folder with more keys, the user has to type its name. */
+const quickMax = 20;
+
+/** A deletion, with everything that is needed to undo it. */
+export interface UndoableDeletion {
+  readonly id: string;
+  /** The values that the page showed of these keys. */
+  readonly seen?: readonly DisplayedKeyRevision[] | undefined;
+  readonly ranges: readonly AccessRange[];
+  readonly revision: number;
+  readonly done: number;
+  /**
+   * Not true if the deletion was interrupted, or its answer was lost. Then more keys may be gone
+   * than `done` says.
+   */
+  readonly end?: boolean | undefined;
+  /** Keys that were not deleted, since somebody else had changed them. */
+  readonly lostKeys: readonly JsonBytes[];
+}
+
+export interface DeleteKeysDialogProps {
+  readonly ranges: readonly AccessRange[];
+  /** The values that the page shows of these keys. Newer values are not deleted. */
+  readonly seen?: readonly DisplayedKeyRevision[] | undefined;
+  readonly onClose: (done: UndoableDeletion | undefined) => void;
+}
+
+export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProps): JSX.Element {
+  const batch: KeyBatchOperation = { what: 'delete', ranges, seen };
+  const { value: plan, error } = usePolling((signal) => callConsoleApi('plan', batch, signal), 0);
+  const { id, state, error: failure, busy, begun, run } = useBatchRunner();
+  // Without its dialog, a deletion would stop halfway, and nobody could undo it.
+  useNavigationGuard(() => begun);
+  const [typed, setTyped] = useState('');
+  const total = plan?.total ?? 0;
+  const word = total > quickMax ? (ranges.length === 1 ? toDisplayString(ranges[0]?.start ?? '') : String(total)) : '';
+  const isOver = state?.end === true;
+  const close = (): void =>
+    onClose(
+      plan === undefined || !begun || (isOver && state.done === 0)
+        ? undefined
+        : { done: 0, lostKeys: [], ...state, id, seen, ranges, revision: plan.revision },
+    );
+  const remove = async (): Promise<void> => {
+    rememberDeletionForUndo(id);
+    const end = await run({ batch, revision: plan?.revision ?? 0 });
+    if (end?.lost === 0) onClose({ ...end, id, seen, ranges, revision: plan?.revision ?? 0 });
+  };
+  return (
+    <Dialog title={t.remove.title} onClose={close}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void remove();
+        }}
+      >
+        {plan !== undefined && !isOver && (
+          <>
+            <p>{t.remove.about(total)}</p>
+            <KeyNameList keys={plan.keys} total={total} />
+          </>
+        )}
+        {word !== '' && !isOver && (
+          <label>
+            {t.remove.type(word)}
+            <input class="mono" autoFocus autocomplete="off" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+          </label>
+        )}
+        {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
+        {failure !== '' && <Notice kind="bad">{failure.includes('compacted') ? t.batch.compacted : failure}</Notice>}
+        {isOver && (
+          <>
+            <Notice kind="bad">{t.remove.left(state.lost)}</Notice>
+            <KeyNameList keys={state.lostKeys.slice(0, quickMax)} total={state.lost} />
+          </>
+        )}
+        <footer>
+          <button type="button" onClick={close}>
+            {busy ? t.batch.stop : isOver ? t.close : t.cancel}
+          </button>
+          {!isOver && (
+            <button type="submit" class="danger" disabled={busy || total === 0 || typed !== word}>
+              {busy ? formatBatchProgress(state, t.batch.progress(state?.done ?? 0, total)) : t.tree.delete}
+            </button>
+          )}
+        </footer>
+      </form>
+    </Dialog>
+  );
+}

@@ -1,0 +1,81 @@
+/** Runs actions on keys and folders from all views, with one dialog at a time. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { JsonBytes } from '../../protocol.ts';
+import { jsonPrefixRange, jsonBytesEqual } from '../bytes.ts';
+import { type UndoableDeletion, DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
+import { EditDialog } from '../value/edit-dialog.tsx';
+import { CopyMoveDialog, type CopyMoveDialogProps } from './copy-move-dialog.tsx';
+import { isKeyInJsonRange } from '../tree/tree-node.ts';
+
+export type KeyAction =
+  | { readonly what: 'create'; readonly prefix: string }
+  | ({ readonly what: 'delete' } & Omit<DeleteKeysDialogProps, 'onClose'>)
+  | ({ readonly what: 'copy' | 'move' } & Omit<CopyMoveDialogProps, 'what' | 'onClose'>);
+
+export interface KeyActions {
+  readonly start: (action: KeyAction) => void;
+  /** The open dialog. */
+  readonly dialog: JSX.Element;
+}
+
+export interface KeyActionsOptions {
+  /** The key that is shown. */
+  readonly chosen: JsonBytes | undefined;
+  /** Called with the key to show; undefined if the chosen one is gone. */
+  readonly onChoose: (key: JsonBytes | undefined) => void;
+  /** Called after many keys were written or deleted. */
+  readonly onDone: () => void;
+  /** Called with a deletion that can be undone. */
+  readonly onDeleted: (deletion: UndoableDeletion) => void;
+}
+
+export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyActionsOptions): KeyActions {
+  const [action, start] = useState<KeyAction>();
+  const close = (): void => start(undefined);
+  const removed = (done: UndoableDeletion | undefined): void => {
+    close();
+    if (done === undefined) return;
+    onDeleted(done);
+    onDone();
+    const isGone = ({ start: from, end, single }: UndoableDeletion['ranges'][number]): boolean =>
+      chosen !== undefined && (single === true ? jsonBytesEqual(from, chosen) : isKeyInJsonRange(chosen, { start: from, end }));
+    if (done.ranges.some(isGone)) onChoose(undefined);
+  };
+  return {
+    start,
+    dialog: (
+      <>
+        {action?.what === 'create' && (
+          <EditDialog
+            pair={undefined}
+            prefix={action.prefix}
+            onClose={(saved) => {
+              close();
+              if (saved !== undefined) onChoose(saved);
+            }}
+          />
+        )}
+        {action?.what === 'delete' && <DeleteKeysDialog {...action} onClose={removed} />}
+        {(action?.what === 'copy' || action?.what === 'move') && (
+          <CopyMoveDialog
+            {...action}
+            onClose={(to) => {
+              close();
+              if (to === undefined) return;
+              onDone();
+              if (action.one) onChoose(to);
+              else if (action.what === 'move' && chosen !== undefined && isKeyInJsonRange(chosen, jsonPrefixRange(action.from))) onChoose(undefined);
+            }}
+          />
+        )}
+      </>
+    ),
+  };
+}
+
+/** Returns the folder of a key, as the beginning of a new name. */
+export function parentKeyPrefix(key: JsonBytes | undefined, separator: string): string {
+  const at = typeof key === 'string' ? key.lastIndexOf(separator) : -1;
+  return typeof key === 'string' && at >= 0 ? key.slice(0, at + separator.length) : '';
+}

@@ -1,0 +1,35 @@
+import type { JSX } from 'preact';
+import type { AccessRange, DisplayedKeyRevision } from '../../protocol.ts';
+import type { KeyAction } from '../batch/key-actions.tsx';
+import { startDownload } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+export interface SelectionBarProps {
+  readonly ranges: readonly AccessRange[];
+  /** The values that the page shows of these keys. Newer values are not deleted. */
+  readonly seen?: readonly DisplayedKeyRevision[];
+  /** Undefined if the user may not change anything. */
+  readonly onAction: ((action: KeyAction) => void) | undefined;
+  readonly onClear: () => void;
+}
+
+/** Shows the actions for the selected folders and keys. */
+export function SelectionBar({ ranges, seen, onAction, onClear }: SelectionBarProps): JSX.Element {
+  return (
+    <>
+      <span role="status">{t.tree.selected(ranges.length)}</span>
+      <span class="space" />
+      <button type="button" onClick={() => void startDownload({ what: 'export', ranges })}>
+        {t.tree.export}
+      </button>
+      {onAction !== undefined && (
+        <button type="button" class="danger" onClick={() => onAction({ what: 'delete', ranges, seen })}>
+          {t.tree.delete}
+        </button>
+      )}
+      <button type="button" onClick={onClear}>
+        {t.tree.clear}
+      </button>
+    </>
+  );
+}

@@ -1,0 +1,137 @@
+/** A row of the tree: a folder, a key, or a line before or after the loaded ones. */
+import type { JSX } from 'preact';
+import type { JsonBytes } from '../../protocol.ts';
+import { stripKeyPrefix, toDisplayString } from '../bytes.ts';
+import { EscapedBytes } from '../components.tsx';
+import { formatThousands, t } from '../texts.ts';
+import type { KeyTreeRow } from './tree-model.ts';
+import { isWholeKeyspace, isPrefixJsonRange, type KeyTreeNode } from './tree-node.ts';
+
+/** Height of a row, in pixels. The style sheet has the same number. */
+export const treeRowHeightPx = 28;
+
+export interface SiblingPosition {
+  /** From 1 on; undefined if nobody has counted the entries before it. */
+  readonly at: number | undefined;
+  /** -1 if the folder has more entries than are loaded. */
+  readonly of: number;
+}
+
+export interface TreeRowProps {
+  readonly row: KeyTreeRow;
+  readonly index: number;
+  /** The place among the entries of its folder, for screen readers: only visible rows are in the page. */
+  readonly position: SiblingPosition;
+  readonly prefix: JsonBytes;
+  readonly active: boolean;
+  readonly chosen: boolean;
+  readonly selected: boolean;
+  readonly onClick: () => void;
+  readonly onSelect: (range: boolean) => void;
+  /** Opens the menu of the row at a place in the window. */
+  readonly onMenu: (place: { readonly x: number; readonly y: number }) => void;
+}
+
+export function TreeRow({ row, index, position, prefix, active, chosen, selected, onClick, onSelect, onMenu }: TreeRowProps): JSX.Element {
+  const { node, kind } = row;
+  const depth = node.depth + (kind === 'node' ? 0 : 1);
+  const place = { top: `${index * treeRowHeightPx}px`, paddingLeft: `${1.7 + depth}rem` };
+  if (kind !== 'node')
+    return (
+      <div
+        id={`row-${index}`}
+        class={`row quiet ${active ? 'active' : ''}`}
+        role="treeitem"
+        aria-level={depth + 1}
+        aria-posinset={position.at}
+        aria-setsize={position.of}
+        style={place}
+        onClick={onClick}
+      >
+        {kind === 'empty' ? t.tree.empty : kind === 'earlier' ? t.tree.earlier : (node.error ?? t.tree.more)}
+      </div>
+    );
+  const marked = node.markedUntil > performance.now();
+  const classes = [
+    'row',
+    node.folder ? 'folder' : 'leaf',
+    active && 'active',
+    chosen && 'chosen',
+    selected && 'selected',
+    marked && 'marked',
+  ];
+  const whole = isWholeKeyspace(node.within) && node.folder;
+  return (
+    <div
+      id={`row-${index}`}
+      class={classes.filter(Boolean).join(' ')}
+      role="treeitem"
+      aria-level={depth + 1}
+      aria-posinset={position.at}
+      aria-setsize={position.of}
+      aria-selected={selected}
+      // Otherwise screen readers would read its checkbox and its menu out, too.
+      aria-labelledby={`name-${index} count-${index}`}
+      {...(node.folder ? { 'aria-expanded': node.open } : {})}
+      style={place}
+      onClick={onClick}
+      onContextMenu={(event) => {
+        event.preventDefault();
+        onMenu({ x: event.clientX, y: event.clientY });
+      }}
+    >
+      <span class="twist" aria-hidden="true">
+        {node.folder ? (node.open ? '▾' : '▸') : ''}
+      </span>
+      {!whole && (
+        <input
+          type="checkbox"
+          class="pick"
+          tabIndex={-1}
+          checked={selected}
+          aria-label={t.tree.select(toDisplayString(node.key))}
+          onClick={(event) => {
+            event.stopPropagation();
+            onSelect(event.shiftKey);
+          }}
+        />
+      )}
+      <span class="name" id={`name-${index}`}>
+        <NodeName node={node} prefix={prefix} />
+      </span>{' '}
+      {node.folder && node.count !== undefined && node.count >= 0 && (
+        <span class="count" id={`count-${index}`}>
+          {formatThousands(node.count)}
+        </span>
+      )}
+      <button
+        type="button"
+        class="plain actions"
+        tabIndex={-1}
+        aria-label={t.tree.actions(toDisplayString(node.key))}
+        onClick={(event) => {
+          event.stopPropagation();
+          const { left, bottom } = event.currentTarget.getBoundingClientRect();
+          onMenu({ x: left, y: bottom });
+        }}
+      >
+        ⋯
+      </button>
+    </div>
+  );
+}
+
+function NodeName({ node, prefix }: { node: KeyTreeNode; prefix: JsonBytes }): JSX.Element {
+  const { within, folder, parent, key } = node;
+  if (parent !== undefined) {
+    const name = stripKeyPrefix(key, prefix);
+    return name === '' ? <i>{t.tree.ownKey}</i> : <EscapedBytes value={name} />;
+  }
+  if (!folder || isPrefixJsonRange(within)) return <EscapedBytes value={key} />;
+  if (isWholeKeyspace(within)) return <>{t.tree.root}</>;
+  return (
+    <>
+      <EscapedBytes value={within.start} /> … {within.end !== undefined && <EscapedBytes value={within.end} />}
+    </>
+  );
+}

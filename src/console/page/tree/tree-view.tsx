@@ -1,0 +1,213 @@
+/**
+ * Shows the tree of keys. The page contains only the visible rows, so that a folder with 100,000
+ * keys scrolls like one with ten.
+ */
+import type { JSX, RefObject } from 'preact';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { JsonBytes } from '../../protocol.ts';
+import { useActiveRow, useRowSelection } from './active-row.ts';
+import { jsonBytesMapKey } from '../bytes.ts';
+import type { TreeSelection } from './selection.ts';
+import { t } from '../texts.ts';
+import type { KeyTreeRow, KeyTreeModel } from './tree-model.ts';
+import { sortedInsertionIndex, type KeyTreeNode } from './tree-node.ts';
+import { type SiblingPosition, treeRowHeightPx, TreeRow } from './tree-row.tsx';
+
+/** Distance between the edge of the tree and a menu that a key opened, in pixels. */
+const menuIndent = 60;
+/** Rows that are drawn above and below the visible ones. */
+const overscanRows = 10;
+/** The next page is loaded when this many rows are left below the visible ones. */
+const loadAheadRows = 100;
+
+export interface TreeViewProps {
+  readonly model: KeyTreeModel;
+  readonly chosen: JsonBytes | undefined;
+  readonly selection: TreeSelection;
+  readonly onChoose: (key: JsonBytes) => void;
+  readonly onMenu: (node: KeyTreeNode, place: { readonly x: number; readonly y: number }) => void;
+}
+
+export function TreeView({ model, chosen, selection, onChoose, onMenu }: TreeViewProps): JSX.Element {
+  const box = useRef<HTMLDivElement>(null);
+  useRedraw(model);
+  const { rows } = model;
+  const [first, last] = useVisibleRows(box, rows.length);
+  useEffect(() => loadAround(model, first, last));
+  const [active, setActive] = useActiveRow(rows);
+  const select = useRowSelection(rows, selection);
+  const chosenId = chosen === undefined ? '' : jsonBytesMapKey(chosen);
+  useEffect(() => {
+    if (chosen !== undefined) void model.reveal(chosen);
+  }, [model, chosenId]);
+  useLayoutEffect(() => {
+    const wanted = model.takeScrollTarget();
+    if (wanted < 0) return;
+    setActive(wanted);
+    scrollToRow(box.current, wanted);
+  });
+  const choose = (row: KeyTreeRow | undefined): void => {
+    if (row?.kind === 'more') void model.more(row.node);
+    if (row?.kind === 'earlier') void model.jump(row.node, undefined);
+    if (row?.kind !== 'node') return;
+    if (row.node.folder) toggle(model, row.node);
+    else onChoose(row.node.key);
+  };
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const row = rows[active];
+    const to = rowAfterKeyPress(event.key, active, rows, pageRows(box.current));
+    if (to !== undefined) {
+      setActive(to);
+      scrollToRow(box.current, to);
+    } else if ((event.key === 'ContextMenu' || event.key === 'm') && row?.kind === 'node') {
+      const { left, top } = event.currentTarget instanceof Element ? event.currentTarget.getBoundingClientRect() : { left: 0, top: 0 };
+      onMenu(row.node, { x: left + menuIndent, y: top + (active + 1) * treeRowHeightPx - (box.current?.scrollTop ?? 0) });
+    } else if (event.key === 'Enter') choose(row);
+    else if (event.key === ' ') select(active, event.shiftKey);
+    else if (row?.kind !== 'node' || !fold(model, row.node, event.key)) return;
+    event.preventDefault();
+  };
+  return (
+    <div
+      ref={box}
+      class="tree"
+      role="tree"
+      aria-label={t.tree.label}
+      aria-multiselectable="true"
+      tabIndex={0}
+      aria-activedescendant={`row-${active}`}
+      onKeyDown={onKeyDown}
+    >
+      <div class="tree-rows" style={{ height: `${rows.length * treeRowHeightPx}px` }}>
+        {rows.slice(first, last).map((row, i) => (
+          <TreeRow
+            // A row that moves under the pointer takes no click that began on another.
+            key={`${row.kind}${row.node.id}`}
+            row={row}
+            index={first + i}
+            position={positionOf(model, row)}
+            prefix={row.node.parent === undefined ? '' : model.prefixOf(row.node.parent)}
+            active={first + i === active}
+            chosen={row.kind === 'node' && !row.node.folder && chosenId === jsonBytesMapKey(row.node.key)}
+            selected={row.kind === 'node' && selection.has(row.node)}
+            onClick={() => {
+              setActive(first + i);
+              choose(row);
+            }}
+            onSelect={(range) => select(first + i, range)}
+            onMenu={(place) => {
+              setActive(first + i);
+              onMenu(row.node, place);
+            }}
+          />
+        ))}
+      </div>
+    </div>
+  );
+}
+
+function positionOf({ roots }: KeyTreeModel, { kind, node }: KeyTreeRow): SiblingPosition {
+  const folder = kind === 'node' ? node.parent : node;
+  if (folder === undefined) return { at: roots.indexOf(node) + 1, of: roots.length };
+  const { children = [], from, next } = folder;
+  if (kind === 'empty') return { at: 1, of: 1 };
+  const isWhole = from === undefined && next === undefined && folder.children !== undefined;
+  const at = kind === 'node' ? sortedInsertionIndex(children, node.key) : children.length;
+  return { at: from === undefined ? at + 1 : undefined, of: isWhole ? children.length : -1 };
+}
+
+/** Draws the tree again when its model has changed. */
+function useRedraw(model: KeyTreeModel): void {
+  const [, draw] = useState(0);
+  useEffect(() => {
+    model.onChange = () => draw((n) => n + 1);
+    draw((n) => n + 1);
+    return () => {
+      model.onChange = undefined;
+    };
+  }, [model]);
+}
+
+/** Returns the first row to draw, and the one after the last. */
+function useVisibleRows(box: RefObject<HTMLDivElement | null>, count: number): readonly [number, number] {
+  const [view, setView] = useState({ top: 0, height: innerHeight });
+  useLayoutEffect(() => {
+    const element = box.current;
+    if (element === null) return;
+    // The first drawing has enough rows for the whole window. A smaller box needs no second one.
+    const measure = (): void =>
+      setView((before) => {
+        const [top, height] = [element.scrollTop, element.clientHeight];
+        return before.top === top && before.height >= height ? before : { top, height };
+      });
+    const observer = new ResizeObserver(measure);
+    observer.observe(element);
+    element.addEventListener('scroll', measure, { passive: true });
+    return () => {
+      observer.disconnect();
+      element.removeEventListener('scroll', measure);
+    };
+  }, []);
+  const first = Math.max(0, Math.floor(view.top / treeRowHeightPx) - overscanRows);
+  const last = Math.min(count, Math.ceil((view.top + view.height) / treeRowHeightPx) + overscanRows);
+  return [first, last];
+}
+
+/** Counts the visible folders, repeats reads that missed changes, and loads the next page. */
+function loadAround(model: KeyTreeModel, first: number, last: number): void {
+  const { rows } = model;
+  void model.count(rows.slice(first, last).flatMap((r) => (r.kind === 'node' ? [r.node] : [])));
+  model.refresh(rows.slice(first, last));
+  const ahead = rows.slice(first, last + loadAheadRows).find((r) => r.kind === 'more');
+  if (ahead !== undefined && ahead.node.error === undefined) void model.more(ahead.node);
+}
+
+/** Returns the row that a pressed key moves to; undefined if it does not move. */
+function rowAfterKeyPress(key: string, active: number, rows: readonly KeyTreeRow[], page: number): number | undefined {
+  const row = rows[active];
+  const node = row?.kind === 'node' ? row.node : undefined;
+  if (key === 'ArrowLeft') {
+    if (node?.parent === undefined || node.open) return undefined;
+    return rows.findIndex((r) => r.kind === 'node' && r.node === node.parent);
+  }
+  const moves: Partial<Record<string, number | undefined>> = {
+    ArrowDown: active + 1,
+    ArrowUp: active - 1,
+    ArrowRight: node?.open === true ? active + 1 : undefined,
+    Home: 0,
+    End: rows.length - 1,
+    PageDown: active + page,
+    PageUp: active - page,
+  };
+  const to = moves[key];
+  return to === undefined ? undefined : Math.max(0, Math.min(rows.length - 1, to));
+}
+
+/**
+ * Opens a folder with the right arrow, and closes it with the left one.
+ * @returns whether the key has a meaning for this node
+ */
+function fold(model: KeyTreeModel, node: KeyTreeNode, key: string): boolean {
+  const opens = key === 'ArrowRight' && node.folder;
+  if (opens) void model.open(node);
+  if (key === 'ArrowLeft' && node.open) model.close(node);
+  return opens || key === 'ArrowLeft';
+}
+
+function toggle(model: KeyTreeModel, folder: KeyTreeNode): void {
+  if (folder.open) model.close(folder);
+  else void model.open(folder);
+}
+
+/** The number of rows that a page key moves by. */
+function pageRows(box: HTMLDivElement | null): number {
+  return Math.max(1, Math.floor((box?.clientHeight ?? 0) / treeRowHeightPx) - 1);
+}
+
+/** Scrolls just far enough to make a row visible. */
+function scrollToRow(box: HTMLDivElement | null, index: number): void {
+  if (box === null) return;
+  const top = index * treeRowHeightPx;
+  if (top < box.scrollTop) box.scrollTop = top;
+  else if (top + treeRowHeightPx > box.scrollTop + box.clientHeight) box.scrollTop = top + treeRowHeightPx - box.clientHeight;
+}

@@ -1,0 +1,55 @@
+/** Shows the difference between two values. */
+import type { JSX } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import { indentedJson } from '../../../decode/json-layout.ts';
+import type { JsonBytes } from '../../protocol.ts';
+import { jsonBytesEqual } from '../bytes.ts';
+import { diffTexts, type DiffRow } from './text-diff.ts';
+import { isJsonPrettyPrinted, guessTextLanguage } from './value-layout.ts';
+import { EscapedBytes } from '../components.tsx';
+import { formatThousands, t } from '../texts.ts';
+
+/** Rows that are shown at first. */
+const rowsMax = 500;
+
+const names = { '+': 'added', '-': 'removed', ' ': 'same', '⋮': 'gap' } as const;
+
+export function DiffView({ before, after }: { before: JsonBytes; after: JsonBytes }): JSX.Element {
+  const [all, setAll] = useState(false);
+  const rows = useMemo(() => buildDiffRows(before, after), [before, after]);
+  if (typeof rows === 'string') return <p class="quiet">{rows}</p>;
+  return (
+    <div class="diff" tabIndex={0} role="group" aria-label={t.diff.label}>
+      {(all ? rows : rows.slice(0, rowsMax)).map(({ sign, pieces }, i) => (
+        <div key={i} class={names[sign]}>
+          <span class="sign">{sign}</span>
+          <code>
+            {pieces.length === 0
+              ? ' '
+              : pieces.map(({ text, changed }, k) =>
+                  changed ? <mark key={k}>{<EscapedBytes value={text} />}</mark> : <EscapedBytes key={k} value={text} />,
+                )}
+          </code>
+        </div>
+      ))}
+      {!all && rows.length > rowsMax && (
+        <button type="button" class="link" onClick={() => setAll(true)}>
+          {t.diff.all(formatThousands(rows.length - rowsMax))}
+        </button>
+      )}
+    </div>
+  );
+}
+
+/** Returns the rows to show, or a text that says why there are none. */
+function buildDiffRows(before: JsonBytes, after: JsonBytes): readonly DiffRow[] | string {
+  if (jsonBytesEqual(before, after)) return t.diff.same;
+  if (typeof before !== 'string' || typeof after !== 'string') return t.diff.binary;
+  const isJson = [before, after].every((text) => text === '' || guessTextLanguage(text) === 'json');
+  // Lay both sides out alike, as the value is shown and edited.
+  const [left, right] =
+    isJson && ![before, after].every((text) => text === '' || isJsonPrettyPrinted(text))
+      ? [indentedJson(before), indentedJson(after)]
+      : [before, after];
+  return left === right ? t.diff.blanks : diffTexts(left, right);
+}

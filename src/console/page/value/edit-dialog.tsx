@@ -1,0 +1,168 @@
+/**
+ * Edits a key: checks the text, shows the difference, and writes only if nobody else has written
+ * the key meanwhile.
+ */
+import type { JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { JsonBytes, JsonKeyValue } from '../../protocol.ts';
+import { toDisplayString } from '../bytes.ts';
+import type { TextEditor } from '../editor.ts';
+import { findJsonSyntaxError, guessTextLanguage, type TextLanguage } from './value-layout.ts';
+import { type KeyExpiry, KeyExpiryFields, parseKeyExpiry } from './key-expiry-fields.tsx';
+import { Dialog, Notice } from '../components.tsx';
+import { useNavigationGuard } from '../route.ts';
+import { WriteReview } from './write-review.tsx';
+import { isWriteAwaitingLogin } from '../session.ts';
+import { toEditableText } from './editable-text.ts';
+import { TextField } from './text-field.tsx';
+import { t } from '../texts.ts';
+import { findYamlSyntaxError } from './yaml-check.ts';
+
+export interface EditDialogProps {
+  /** Undefined for a new key. */
+  readonly pair: JsonKeyValue | undefined;
+  /** The beginning of a new key's name. */
+  readonly prefix?: string;
+  /** The first text of a new key's value, copied from another key. */
+  readonly value?: string;
+  readonly onClose: (saved: JsonBytes | undefined) => void;
+}
+
+export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialogProps): JSX.Element {
+  const original = typeof pair?.value === 'string' ? pair.value : value;
+  const [language, setLanguage] = useState<TextLanguage>(() => guessTextLanguage(original));
+  /** The user has chosen the language. */
+  const [isChosen, setChosen] = useState(false);
+  const [form, setForm] = useState(() => toEditableText(original, language));
+  const [name, setName] = useState(prefix);
+  const [life, setLife] = useState<KeyExpiry>({ kind: 'ever', text: '' });
+  const [reviewed, setReviewed] = useState<string>();
+  const [error, setError] = useState('');
+  const [leaving, setLeaving] = useState(false);
+  const [isSent, setSent] = useState(false);
+  const mayBeStored = isSent && !isWriteAwaitingLogin();
+  const editor = useRef<TextEditor>(null);
+  /** Aborts the running check. */
+  const [checking, setChecking] = useState<AbortController>();
+  useEffect(() => () => checking?.abort(), [checking]);
+  const key = pair?.key ?? name;
+
+  const review = async (): Promise<void> => {
+    if (key === '') throw new Error(t.edit.noName);
+    const stop = new AbortController();
+    setChecking(stop);
+    let text: string;
+    try {
+      // The user may continue to write while a long text is checked.
+      do {
+        text = editor.current?.text ?? '';
+        const problem = await syntaxError(text, language, stop.signal);
+        // A text that only looks like YAML, such as a list of remarks, had errors before.
+        const isOther = problem !== undefined && !isChosen && (await syntaxError(form.text, language, stop.signal)) !== undefined;
+        if (problem !== undefined && !isOther) throw new Error(t.edit.invalid(t.edit.checks[language], problem));
+      } while (text !== (editor.current?.text ?? ''));
+    } finally {
+      setChecking((now) => (now === stop ? undefined : now));
+    }
+    stop.signal.throwIfAborted();
+    const stored = editor.current?.changed === true ? form.stored(text) : original;
+    if (pair !== undefined && stored === original) throw new Error(t.edit.same);
+    parseKeyExpiry(life);
+    setReviewed(stored);
+  };
+  const speak = (next: TextLanguage): void => {
+    setChecking(undefined);
+    const changed = toEditableText(form.stored(editor.current?.text ?? ''), next);
+    setLanguage(next);
+    setChosen(true);
+    setForm(changed);
+    editor.current?.replace(changed.text, next);
+  };
+  const mustStay = (): boolean => {
+    const isChanged = editor.current?.changed === true || name !== prefix;
+    if (isChanged) setLeaving(true);
+    return isChanged;
+  };
+  useNavigationGuard(mustStay);
+  const leave = (): void => {
+    if (!mustStay()) onClose(undefined);
+  };
+  return (
+    <Dialog wide title={pair === undefined ? t.edit.newTitle : `${t.edit.title}: ${toDisplayString(pair.key)}`} onClose={leave}>
+      {leaving && (
+        <div class="notice bad bar" role="alert">
+          {mayBeStored ? t.edit.sent : t.edit.unsaved}
+          <span class="space" />
+          <button type="button" autoFocus onClick={() => setLeaving(false)}>
+            {t.edit.back}
+          </button>
+          <button type="button" class="danger" onClick={() => onClose(undefined)}>
+            {mayBeStored ? t.close : t.edit.discard}
+          </button>
+        </div>
+      )}
+      {reviewed !== undefined && (
+        <WriteReview
+          name={key}
+          seen={pair}
+          value={reviewed}
+          life={pair === undefined ? parseKeyExpiry(life) : undefined}
+          onBack={() => setReviewed(undefined)}
+          onSent={setSent}
+          onDone={() => onClose(key)}
+        />
+      )}
+      <form
+        hidden={reviewed !== undefined}
+        onSubmit={(event) => {
+          event.preventDefault();
+          setError('');
+          review().catch((problem: Error) => problem.name !== 'AbortError' && setError(problem.message));
+        }}
+      >
+        {pair === undefined && (
+          <label>
+            {t.edit.name}
+            <input
+              class="mono"
+              value={name}
+              autoFocus
+              autocomplete="off"
+              spellcheck={false}
+              onInput={(event) => setName(event.currentTarget.value)}
+            />
+          </label>
+        )}
+        <TextField label={t.edit.value} text={form.text} language={language} focused={pair !== undefined} editor={editor} />
+        <div class="bar">
+          <label class="inline">
+            {t.edit.checkAs}{' '}
+            <select value={language} onChange={(event) => speak(event.currentTarget.value as TextLanguage)}>
+              {Object.entries(t.edit.checks).map(([id, label]) => (
+                <option key={id} value={id}>
+                  {label}
+                </option>
+              ))}
+            </select>
+          </label>
+          {pair === undefined && <KeyExpiryFields life={life} onChange={setLife} />}
+        </div>
+        {error !== '' && <Notice kind="bad">{error}</Notice>}
+        <footer>
+          <button type="button" onClick={leave}>
+            {t.cancel}
+          </button>
+          <button type="submit" class="primary" disabled={checking !== undefined}>
+            {checking === undefined ? t.edit.review : t.edit.checking}
+          </button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+/** Returns what is not valid, and where; undefined if all is. */
+async function syntaxError(text: string, language: TextLanguage, signal: AbortSignal): Promise<string | undefined> {
+  if (language === 'text') return undefined;
+  return language === 'json' ? findJsonSyntaxError(text) : findYamlSyntaxError(text, signal);
+}

@@ -1,0 +1,29 @@
+/** Lays a value out for editing, and gives the edited text the form of the stored value. */
+import { indentedJson, restoreJsonWhitespace } from '../../../decode/json-layout.ts';
+import { isJsonPrettyPrinted, findJsonSyntaxError, type TextLanguage } from './value-layout.ts';
+
+/** The kind of line ends in a text. An editor converts them all to `\n`; `stored` restores them. */
+export function detectLineEndings(text: string): 'lf' | 'crlf' | 'mixed' {
+  if (!text.includes('\r')) return 'lf';
+  return /(^|[^\r])\n|\r(?!\n)/.test(text) ? 'mixed' : 'crlf';
+}
+
+export interface EditableText {
+  /** The text to edit. JSON without lines of its own gets a line for each item. */
+  readonly text: string;
+  /** Returns the value to store for an edited text. */
+  stored(changed: string): string;
+}
+
+export function toEditableText(value: string, language: TextLanguage): EditableText {
+  const crlf = detectLineEndings(value) === 'crlf';
+  const plain = crlf ? value.replaceAll('\r\n', '\n') : value;
+  const withEnds = (text: string): string => (crlf ? text.replaceAll('\n', '\r\n') : text);
+  if (language !== 'json' || isJsonPrettyPrinted(plain) || findJsonSyntaxError(plain) !== undefined) return { text: plain, stored: withEnds };
+  const text = indentedJson(plain);
+  return {
+    text,
+    // A text that is no longer JSON is stored as it is.
+    stored: (changed) => withEnds(findJsonSyntaxError(changed) === undefined ? restoreJsonWhitespace(plain, text, changed) : changed),
+  };
+}

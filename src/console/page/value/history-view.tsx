@@ -1,0 +1,160 @@
+/** Lists the stored versions of a key. Each can be compared with the one before, and restored. */
+import { Fragment, type JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { JsonBytes, JsonKeyValue, KeyHistoryVersion } from '../../protocol.ts';
+import { formatByteSize } from '../bytes.ts';
+import { DiffView } from './diff-view.tsx';
+import { Dialog, Notice, usePolling } from '../components.tsx';
+import { WriteReview } from './write-review.tsx';
+import { revisionFirstSeenAt } from '../revision-times.ts';
+import { callConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+export interface HistoryViewProps {
+  readonly name: JsonBytes;
+  /** The current pair; undefined if the key does not exist. */
+  readonly now: JsonKeyValue | undefined;
+  readonly readOnly: boolean;
+  readonly onRestored: () => void;
+}
+
+/**
+ * Returns the value of a version. Long values do not come with the list.
+ * @throws Error if the version was compacted meanwhile
+ */
+async function fetchVersionValue(name: JsonBytes, { type, value, revision }: KeyHistoryVersion): Promise<JsonBytes> {
+  if (value !== undefined || type === 'delete') return value ?? '';
+  const { pair } = await callConsoleApi('key', { key: name, revision });
+  if (pair === undefined) throw new Error(t.history.gone(revision));
+  return pair.value;
+}
+
+/**
+ * The time of a version, with the date unless it is today. The Swedish format is that of ISO 8601.
+ */
+function formatVersionTime({ time, revision }: KeyHistoryVersion): string {
+  const at = time === undefined ? revisionFirstSeenAt(revision) : new Date(time);
+  if (at === undefined) return '';
+  const clock = at.toTimeString().slice(0, 8);
+  return at.toDateString() === new Date().toDateString() ? clock : `${at.toLocaleDateString('sv')} ${clock}`;
+}
+
+export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProps): JSX.Element {
+  const { value: found, error } = usePolling((signal) => callConsoleApi('history', { key: name }, signal), 0, now?.modRevision);
+  const [open, setOpen] = useState<number>();
+  const [restoring, setRestoring] = useState<KeyHistoryVersion>();
+  if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
+  if (found === undefined) return <p class="quiet">{t.loading}</p>;
+  const { versions, compacted, more } = found;
+  const isKnown = versions.some(({ time }) => time !== undefined);
+  const hasUsers = versions.some(({ user = '' }) => user !== '');
+  return (
+    <div class="history">
+      <p class="quiet">
+        {t.history.about} {!isKnown && t.history.seenTimes}
+      </p>
+      <table>
+        <thead>
+          <tr>
+            <th>{t.history.revision}</th>
+            <th>{t.history.change}</th>
+            <th>{t.history.size}</th>
+            <th>{t.history.time}</th>
+            {hasUsers && <th>{t.history.user}</th>}
+            <td />
+          </tr>
+        </thead>
+        <tbody>
+          {versions.map((version, at) => {
+            const { revision, type, size } = version;
+            const isOpen = open === revision;
+            // The page may show an older value than the list.
+            const isNow = at === 0 && type === 'put' && revision >= (now?.modRevision ?? 0);
+            return (
+              <Fragment key={revision}>
+                <tr class={isOpen ? 'open' : ''}>
+                  <td>
+                    <button type="button" class="link" aria-expanded={isOpen} onClick={() => setOpen(isOpen ? undefined : revision)}>
+                      {revision}
+                    </button>{' '}
+                    {isNow && <span class="badge">{t.history.current}</span>}
+                  </td>
+                  <td>{type === 'put' ? t.history.put : t.history.delete}</td>
+                  <td>{type === 'put' ? formatByteSize(size) : ''}</td>
+                  <td>{formatVersionTime(version)}</td>
+                  {hasUsers && (
+                    <td>
+                      <bdi>{version.user}</bdi>
+                    </td>
+                  )}
+                  <td>
+                    {!readOnly && type === 'put' && !isNow && (
+                      <button type="button" onClick={() => setRestoring(version)}>
+                        {t.history.restore}
+                      </button>
+                    )}
+                  </td>
+                </tr>
+                {isOpen && (
+                  <tr class="changes">
+                    <td colSpan={hasUsers ? 6 : 5}>
+                      <VersionChange name={name} version={version} earlier={versions[at + 1]} />
+                    </td>
+                  </tr>
+                )}
+              </Fragment>
+            );
+          })}
+        </tbody>
+      </table>
+      {more && <p class="quiet">{t.history.more}</p>}
+      {compacted > 0 && <p class="quiet">{t.history.compacted(compacted)}</p>}
+      {restoring !== undefined && (
+        <RestoreDialog
+          name={name}
+          version={restoring}
+          onClose={(done) => {
+            setRestoring(undefined);
+            if (!done) return;
+            setOpen(undefined);
+            onRestored();
+          }}
+        />
+      )}
+    </div>
+  );
+}
+
+/** Shows the difference between a version and the one before. */
+function VersionChange({ name, version, earlier }: { name: JsonBytes; version: KeyHistoryVersion; earlier: KeyHistoryVersion | undefined }): JSX.Element {
+  const { value, error } = usePolling(
+    async () => ({ before: earlier === undefined ? '' : await fetchVersionValue(name, earlier), after: await fetchVersionValue(name, version) }),
+    0,
+  );
+  if (error !== undefined) return <Notice kind="bad">{error.message}</Notice>;
+  if (value === undefined) return <p class="quiet">{t.loading}</p>;
+  return (
+    <>
+      {earlier === undefined && <p class="quiet">{t.history.first}</p>}
+      <DiffView {...value} />
+    </>
+  );
+}
+
+interface RestoreDialogProps {
+  readonly name: JsonBytes;
+  readonly version: KeyHistoryVersion;
+  readonly onClose: (done: boolean) => void;
+}
+
+function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Element {
+  const { value, error } = usePolling(async () => ({ old: await fetchVersionValue(name, version), now: (await callConsoleApi('key', { key: name })).pair }), 0);
+  return (
+    <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
+      <p>{t.history.restoreAbout(version.revision)}</p>
+      {error !== undefined && <Notice kind="bad">{error.message}</Notice>}
+      {value !== undefined && value.now === undefined && version.lease !== '' && <Notice>{t.history.unleased}</Notice>}
+      {value !== undefined && <WriteReview name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />}
+    </Dialog>
+  );
+}

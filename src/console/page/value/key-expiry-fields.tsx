@@ -1,0 +1,48 @@
+/** Asks how long a new key is kept: until it is deleted, for a time, or as long as a lease. */
+import type { JSX } from 'preact';
+import type { ConsoleParams } from '../../protocol.ts';
+import { t } from '../texts.ts';
+
+export interface KeyExpiry {
+  readonly kind: keyof typeof t.life.kinds;
+  /** Seconds or the id of a lease, as typed. */
+  readonly text: string;
+}
+
+/** @throws Error if the text is neither a time nor a lease */
+export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> {
+  if (kind === 'ever') return { lease: '0' };
+  if (kind === 'lease') {
+    if (!/^[0-9a-f]{1,16}$/i.test(text.trim())) throw new Error(t.life.noLease);
+    return { lease: text.trim() };
+  }
+  const ttl = Number(text);
+  if (!Number.isSafeInteger(ttl) || ttl < 1) throw new Error(t.life.noTime);
+  return { ttl };
+}
+
+export function KeyExpiryFields({ life, onChange }: { life: KeyExpiry; onChange: (life: KeyExpiry) => void }): JSX.Element {
+  return (
+    <>
+      <label class="inline">
+        {t.life.label}{' '}
+        <select value={life.kind} onChange={(event) => onChange({ kind: event.currentTarget.value as KeyExpiry['kind'], text: '' })}>
+          {Object.entries(t.life.kinds).map(([id, label]) => (
+            <option key={id} value={id}>
+              {label}
+            </option>
+          ))}
+        </select>
+      </label>
+      {life.kind !== 'ever' && (
+        <input
+          class="mono"
+          aria-label={t.life.fields[life.kind]}
+          placeholder={t.life.fields[life.kind]}
+          value={life.text}
+          onInput={(event) => onChange({ ...life, text: event.currentTarget.value })}
+        />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,99 @@
+/** The menu of the chosen key, with its less common actions. */
+import type { JSX } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { type ConsoleParams, type JsonBytes, type JsonKeyValue, consoleRequestBytesMax } from '../../protocol.ts';
+import type { KeyAction } from '../batch/key-actions.tsx';
+import { encodeJsonBytes, formatByteSize } from '../bytes.ts';
+import { ActionMenu, type MenuItem, type ActionMenuProps } from '../menu.tsx';
+import { Dialog, Notice } from '../components.tsx';
+import { WriteReview } from './write-review.tsx';
+import { startDownload } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+export interface KeyMenuProps {
+  readonly name: JsonBytes;
+  /** The pair as the page shows it; undefined if the key does not exist. */
+  readonly pair: JsonKeyValue | undefined;
+  readonly readOnly: boolean;
+  readonly onAction: (action: KeyAction) => void;
+  readonly onWritten: () => void;
+}
+
+interface ChosenFile {
+  readonly title: string;
+  /** Bytes that the console has to accept. */
+  readonly sent: number;
+  /** Undefined if these are too many. */
+  readonly value: JsonBytes | undefined;
+}
+
+/** Size of the question that saves a value. It is larger than the value: bytes that are no text are sent in base64. */
+function sentBytes(key: JsonBytes, value: JsonBytes): number {
+  const question: ConsoleParams<'save'> = { key, value, expected: Number.MAX_SAFE_INTEGER };
+  return new Blob([JSON.stringify(question)]).size;
+}
+
+export function KeyMenu({ name, pair, readOnly, onAction, onWritten }: KeyMenuProps): JSX.Element {
+  const input = useRef<HTMLInputElement>(null);
+  const [place, setPlace] = useState<ActionMenuProps['place']>();
+  const [file, setFile] = useState<ChosenFile>();
+  const read = async (): Promise<void> => {
+    const [chosen] = input.current?.files ?? [];
+    if (chosen === undefined) return;
+    const title = `${t.key.upload}: ${chosen.name}`;
+    const value = chosen.size > consoleRequestBytesMax ? undefined : encodeJsonBytes(new Uint8Array(await chosen.arrayBuffer()));
+    const sent = value === undefined ? chosen.size : sentBytes(name, value);
+    setFile({ title, sent, value: sent > consoleRequestBytesMax ? undefined : value });
+  };
+  const close = (): void => {
+    setFile(undefined);
+    // Allows the same file to be chosen again.
+    if (input.current !== null) input.current.value = '';
+  };
+  const items: MenuItem[] = [];
+  if (pair !== undefined) items.push({ label: t.key.download, run: () => void startDownload({ what: 'value', key: name }) });
+  if (!readOnly) items.push({ label: t.key.upload, run: () => input.current?.click() });
+  if (!readOnly && pair !== undefined)
+    items.push(
+      { label: t.tree.copy, run: () => onAction({ what: 'copy', from: name, one: true }) },
+      { label: t.tree.move, run: () => onAction({ what: 'move', from: name, one: true }) },
+    );
+  return (
+    <>
+      {items.length > 0 && (
+        <button
+          type="button"
+          aria-haspopup="menu"
+          aria-label={t.key.more}
+          title={t.key.more}
+          onClick={(event) => {
+            const { left, bottom } = event.currentTarget.getBoundingClientRect();
+            setPlace({ x: left, y: bottom });
+          }}
+        >
+          ⋯
+        </button>
+      )}
+      {place !== undefined && <ActionMenu label={t.key.more} items={items} place={place} onClose={() => setPlace(undefined)} />}
+      <input ref={input} type="file" hidden aria-label={t.key.upload} onChange={() => void read()} />
+      {file !== undefined && (
+        <Dialog wide title={file.title} onClose={close}>
+          {file.value === undefined ? (
+            <Notice kind="bad">{t.key.tooLarge(formatByteSize(file.sent), formatByteSize(consoleRequestBytesMax))}</Notice>
+          ) : (
+            <WriteReview
+              name={name}
+              seen={pair}
+              value={file.value}
+              stale
+              onDone={() => {
+                close();
+                onWritten();
+              }}
+            />
+          )}
+        </Dialog>
+      )}
+    </>
+  );
+}

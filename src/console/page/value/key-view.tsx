@@ -1,0 +1,261 @@
+/** Shows a key: its value, its history, and its actions. */
+import type { JSX } from 'preact';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { ConsoleResponse, JsonBytes, JsonKeyValue, DisplayedKeyRevision } from '../../protocol.ts';
+import type { KeyAction } from '../batch/key-actions.tsx';
+import { jsonBytesMapKey, toDisplayString, jsonBytesEqual, formatByteSize, formatSecondsAsDuration } from '../bytes.ts';
+import { EditDialog } from './edit-dialog.tsx';
+import { HistoryView } from './history-view.tsx';
+import { KeyMenu } from './key-menu.tsx';
+import { EscapedBytes, Notice, usePolling, useClockSeconds, useShortcuts } from '../components.tsx';
+import { callConsoleApi } from '../api-client.ts';
+import { detectLineEndings } from './editable-text.ts';
+import { t } from '../texts.ts';
+import { ValueView } from './value-view.tsx';
+
+/** The time of a lease is read again after this long, ms, since leases are renewed. */
+const leaseMs = 5_000;
+
+type Tab = keyof typeof t.key.tabs;
+const tabs: readonly Tab[] = ['value', 'history'];
+
+export interface LatestKeyChange {
+  readonly revision: number;
+  readonly deleted: boolean;
+  /** The revision of the store at which this was the key's last change, if the feed has looked. */
+  readonly lastAt?: number | undefined;
+}
+
+/** Whether the key is another one than the page shows. */
+function isShownKeyStale({ revision, deleted, lastAt = 0 }: LatestKeyChange, shown: ConsoleResponse<'key'>, pair: JsonKeyValue | undefined): boolean {
+  if (deleted && pair === undefined) return false;
+  // In a cluster that was restored from a backup, the last change may be an older one.
+  return lastAt > shown.revision ? revision !== pair?.modRevision : revision > (pair?.modRevision ?? shown.revision);
+}
+
+export interface KeyViewProps {
+  readonly name: JsonBytes;
+  readonly readOnly: boolean;
+  /** The newest change of this key that the page has received. */
+  readonly change: LatestKeyChange | undefined;
+  readonly onAction: (action: KeyAction) => void;
+  /** Called with the value that is shown; undefined when none is shown any more. */
+  readonly onShown: (seen: DisplayedKeyRevision | undefined) => void;
+}
+
+export function KeyView({ name, readOnly, change, onAction, onShown }: KeyViewProps): JSX.Element {
+  const { found, error, isReading, reload, newest } = useKey(name);
+  const [tab, setTab] = useState<Tab>('value');
+  const [edited, setEdited] = useState<JsonKeyValue>();
+  const pair = found?.pair !== undefined && jsonBytesEqual(found.pair.key, name) ? found.pair : undefined;
+  const editable = pair !== undefined && whyNotEditable(pair) === undefined;
+  const edit = async (): Promise<void> => {
+    const now = (await newest())?.pair;
+    if (now !== undefined && whyNotEditable(now) === undefined) setEdited(now);
+  };
+  useEffect(() => {
+    onShown(pair === undefined ? undefined : { key: name, revision: pair.modRevision });
+    return () => onShown(undefined);
+  }, [pair?.modRevision]);
+  useShortcuts((event) => {
+    if (event.key !== 'e' || readOnly || !editable || event.ctrlKey || event.metaKey) return;
+    event.preventDefault();
+    void edit();
+  });
+  if (error !== '')
+    return (
+      <Notice kind="bad">
+        {error}{' '}
+        <button type="button" onClick={reload}>
+          {t.again}
+        </button>
+      </Notice>
+    );
+  if (found === undefined) return <p class="quiet">{t.loading}</p>;
+
+  const { kind, ttl } = found;
+  return (
+    <section class="key" aria-label={toDisplayString(name)}>
+      <Heading name={name} />
+      {pair === undefined ? (
+        <Notice>
+          {t.key.missing}{' '}
+          {tab === 'value' && (
+            <button type="button" onClick={() => setTab('history')}>
+              {t.key.past}
+            </button>
+          )}
+        </Notice>
+      ) : (
+        <KeyMetadataList pair={pair} ttl={ttl} />
+      )}
+      {change !== undefined && !isReading && edited === undefined && isShownKeyStale(change, found, pair) && (
+        <Notice>
+          {change.deleted ? t.key.deleted(change.revision) : t.key.changed(change.revision)}{' '}
+          <button type="button" onClick={reload}>
+            {t.key.show}
+          </button>
+        </Notice>
+      )}
+      <div class="bar">
+        <Tabs open={tab} onOpen={setTab} />
+        <span class="space" />
+        {!readOnly && pair !== undefined && (
+          <>
+            <button type="button" disabled={!editable} title={whyNotEditable(pair)} onClick={() => void edit()}>
+              {t.key.edit}
+            </button>
+            <button type="button" class="danger" onClick={() => onAction({ what: 'delete', ranges: [{ start: name, single: true }] })}>
+              {t.key.delete}
+            </button>
+          </>
+        )}
+        <KeyMenu name={name} pair={pair} readOnly={readOnly} onAction={onAction} onWritten={reload} />
+      </div>
+      {tab === 'value' && pair !== undefined && <ValueView key={`${jsonBytesMapKey(name)}@${pair.modRevision}`} pair={pair} kind={kind} />}
+      {tab === 'history' && <HistoryView name={name} now={pair} readOnly={readOnly} onRestored={reload} />}
+      {edited !== undefined && (
+        <EditDialog
+          pair={edited}
+          onClose={(saved) => {
+            setEdited(undefined);
+            if (saved !== undefined) reload();
+          }}
+        />
+      )}
+    </section>
+  );
+}
+
+interface LoadedKey {
+  readonly found: ConsoleResponse<'key'> | undefined;
+  /** Shown instead of the key, until it is loaded again. */
+  readonly error: string;
+  /** The key is being read again, perhaps after a change of the user's own: until then, nobody knows whether there is news. */
+  readonly isReading: boolean;
+  readonly reload: () => void;
+  /**
+   * Resolves to the answer of the last read, which may be under way: its value must neither replace
+   * what is being edited, nor be missing there. Undefined if the read fails.
+   */
+  readonly newest: () => Promise<ConsoleResponse<'key'> | undefined>;
+}
+
+function useKey(name: JsonBytes): LoadedKey {
+  /** The last answer, and the round in which it was asked for. */
+  const [read, setRead] = useState<{ readonly found: ConsoleResponse<'key'>; readonly round: number }>();
+  const [error, setError] = useState('');
+  const [round, setRound] = useState(0);
+  const reading = useRef<Promise<ConsoleResponse<'key'>>>(undefined);
+  // Other effects would run after the next click.
+  useLayoutEffect(() => {
+    const stop = new AbortController();
+    setError('');
+    reading.current = callConsoleApi('key', { key: name }, stop.signal);
+    reading.current.then(
+      (answer) => setRead({ found: answer, round }),
+      (problem: Error) => {
+        if (!stop.signal.aborted) setError(problem.message);
+      },
+    );
+    return () => stop.abort();
+  }, [jsonBytesMapKey(name), round]);
+  const newest = async (): Promise<ConsoleResponse<'key'> | undefined> => reading.current?.catch(() => undefined);
+  return { found: read?.found, error, isReading: read?.round !== round, reload: () => setRound((n) => n + 1), newest };
+}
+
+/** Returns why an editor could not preserve the value; undefined if it can. */
+function whyNotEditable({ value }: JsonKeyValue): string | undefined {
+  if (typeof value !== 'string' || value.includes('\0')) return t.key.binary;
+  return detectLineEndings(value) === 'mixed' ? t.key.lineEnds : undefined;
+}
+
+/** The tabs. The arrow keys change the open one, as screen readers tell their users. */
+function Tabs({ open, onOpen }: { open: Tab; onOpen: (tab: Tab) => void }): JSX.Element {
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key !== 'ArrowLeft' && event.key !== 'ArrowRight') return;
+    const { target } = event;
+    const next = target instanceof Element ? (target.nextElementSibling ?? target.previousElementSibling) : null;
+    if (next instanceof HTMLElement) next.focus();
+    onOpen(tabs.find((one) => one !== open) ?? open);
+  };
+  return (
+    <div role="tablist" onKeyDown={onKeyDown}>
+      {tabs.map((one) => (
+        <button
+          key={one}
+          type="button"
+          role="tab"
+          aria-selected={open === one}
+          tabIndex={open === one ? 0 : -1}
+          onClick={() => onOpen(one)}
+        >
+          {t.key.tabs[one]}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+function Heading({ name }: { name: JsonBytes }): JSX.Element {
+  return (
+    <header>
+      <h1 class="mono">
+        <EscapedBytes value={name} />
+      </h1>
+      <CopyButton text={typeof name === 'string' ? name : toDisplayString(name)} />
+    </header>
+  );
+}
+
+function CopyButton({ text }: { text: string }): JSX.Element {
+  const [copied, setCopied] = useState(false);
+  const copy = async (): Promise<void> => {
+    await navigator.clipboard.writeText(text);
+    setCopied(true);
+    setTimeout(() => setCopied(false), 1500);
+  };
+  return (
+    <button type="button" class="plain" onClick={() => void copy().catch(() => undefined)}>
+      {copied ? t.copied : t.copy}
+    </button>
+  );
+}
+
+function KeyMetadataList({ pair, ttl }: { pair: JsonKeyValue; ttl: number | undefined }): JSX.Element {
+  return (
+    <p class="facts">
+      <span>{formatByteSize(pair.size)}</span>
+      <span>{t.key.version(pair.version)}</span>
+      <span>{t.key.modified(pair.modRevision)}</span>
+      <span>{t.key.created(pair.createRevision)}</span>
+      {pair.lease !== '' && <LeaseTime key={pair.lease} lease={pair.lease} ttl={ttl} />}
+    </p>
+  );
+}
+
+/** Counts a lease down, and reads its time again now and then, since it may be renewed. */
+function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): JSX.Element {
+  const now = useClockSeconds();
+  const { value, error } = usePolling(async (signal) => {
+    const { ttl: rest } = await callConsoleApi('left', { lease }, signal);
+    return { ttl: rest, at: performance.now() / 1000 };
+  }, leaseMs);
+  const left = value?.ttl ?? ttl;
+  const since = value === undefined ? 0 : Math.max(0, now - value.at);
+  return (
+    <span class="lease">
+      {t.key.lease} <code>{lease}</code>
+      {left !== undefined && <> {leaseText(left, since, error !== undefined)}</>}
+    </span>
+  );
+}
+
+/**
+ * Only the cluster knows whether a lease has ended: it may have been renewed, and lasts longer while
+ * there is no leader.
+ */
+function leaseText(left: number, since: number, isAway: boolean): string {
+  if (left < 0) return t.key.expired;
+  return isAway ? t.key.unknownTime : t.key.expires(formatSecondsAsDuration(left - since));
+}

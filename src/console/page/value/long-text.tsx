@@ -1,0 +1,91 @@
+/**
+ * Shows a text of any length, in pieces. The browser lays out only the visible ones, and further
+ * pieces are added between other work.
+ */
+import type { JSX, TargetedClipboardEvent } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { sliceByDisplayOffsets } from '../bytes.ts';
+import { EscapedBytes, Notice } from '../components.tsx';
+import { t } from '../texts.ts';
+
+/** Longest time for adding pieces without a pause, ms. Nobody notices less. */
+const sliceMs = 10;
+/** Pieces of the first drawing. They fill more than a screen. */
+const initialChunks = 3;
+/** Most pieces of a text. Browsers do not show elements that are much higher. */
+const chunksMax = 2_000;
+
+interface RenderedChunks {
+  readonly elements: readonly JSX.Element[];
+  /** The text of each element. */
+  readonly texts: readonly string[];
+  readonly done: boolean;
+}
+
+/** Reads the pieces only once: for another text, use another `key`. */
+export function LongText({ pieces }: { pieces: Iterable<string> }): JSX.Element {
+  const [source] = useState(() => pieces[Symbol.iterator]());
+  const [made, setMade] = useState(() => renderMoreChunks(source, { elements: [], texts: [], done: false }, (count) => count >= initialChunks));
+  const { elements, texts, done } = made;
+  const full = elements.length >= chunksMax;
+  useEffect(() => {
+    if (done || full) return undefined;
+    const timer = setTimeout(() => {
+      const until = performance.now() + sliceMs;
+      setMade(renderMoreChunks(source, made, (count) => count >= chunksMax || performance.now() > until));
+    });
+    return () => clearTimeout(timer);
+  }, [elements]);
+  return (
+    <>
+      {full && !done && <Notice>{t.key.long}</Notice>}
+      <pre class="mono" tabIndex={0} data-testid="value" aria-busy={!done && !full} onCopy={(event) => copyExactly(event, texts)}>
+        {elements}
+      </pre>
+    </>
+  );
+}
+
+function renderMoreChunks(source: Iterator<string>, before: RenderedChunks, isEnough: (count: number) => boolean): RenderedChunks {
+  const elements = [...before.elements];
+  const texts = [...before.texts];
+  do {
+    const { value, done } = source.next();
+    if (done === true) return { elements, texts, done };
+    texts.push(value);
+    elements.push(
+      <div key={elements.length} class="piece" style={{ '--lines': String(value.split('\n').length) }}>
+        <EscapedBytes value={value} lines />
+      </div>,
+    );
+  } while (!isEnough(elements.length));
+  return { elements, texts, done: false };
+}
+
+/**
+ * Copies the selected text as it is stored: without line ends between pieces, and with the characters
+ * that the page shows as escapes.
+ */
+function copyExactly(event: TargetedClipboardEvent<HTMLElement>, pieces: readonly string[]): void {
+  const selection = getSelection();
+  if (selection === null || selection.rangeCount === 0) return;
+  const selected = selection.getRangeAt(0);
+  let text = '';
+  const { startContainer, startOffset, endContainer, endOffset } = selected;
+  for (const [i, element] of [...event.currentTarget.children].entries()) {
+    if (!selected.intersectsNode(element)) continue;
+    const from = element.contains(startContainer) ? charOffsetIn(element, startContainer, startOffset) : 0;
+    const to = element.contains(endContainer) ? charOffsetIn(element, endContainer, endOffset) : Infinity;
+    text += sliceByDisplayOffsets(pieces[i] ?? '', from, to);
+  }
+  event.clipboardData?.setData('text/plain', text);
+  event.preventDefault();
+}
+
+/** Counts the characters of an element before a boundary of the selection. */
+function charOffsetIn(element: Node, container: Node, offset: number): number {
+  const before = document.createRange();
+  before.selectNodeContents(element);
+  before.setEnd(container, offset);
+  return before.toString().length;
+}

@@ -1,0 +1,77 @@
+/**
+ * Lays values out for reading, in pieces, so that the first piece is shown before the last is made.
+ */
+import { indentedJsonChunks } from '../../../decode/json-layout.ts';
+import { jsonToYamlChunks } from '../../../decode/json-yaml.ts';
+import type { JsonBytes } from '../../protocol.ts';
+import { hexDumpChunks, toBase64, decodeJsonBytes } from '../bytes.ts';
+
+/** Characters of a piece, or a few more. A browser lays out this many without a delay. */
+const chunkLength = 10_000;
+/** Bytes of a piece in hexadecimal, where each takes five characters. */
+const hexLength = 2_048;
+/** JSON with lines of its own is shown as it is, unless a line is longer than this, characters. */
+const lineMax = 500;
+
+export type ValueDisplayFormat = 'text' | 'json' | 'yaml' | 'hex' | 'base64';
+
+export type TextLanguage = 'text' | 'json' | 'yaml';
+
+/** Guesses the kind of a text. */
+export function guessTextLanguage(text: string): TextLanguage {
+  if (/^\s*[[{]/.test(text) && findJsonSyntaxError(text) === undefined) return 'json';
+  return /^(---\s*$|[\w./-]+:(\s|$))/m.test(text) && text.trim().includes('\n') ? 'yaml' : 'text';
+}
+
+export function findJsonSyntaxError(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+/** Whether a JSON text already has readable lines. */
+export function isJsonPrettyPrinted(json: string): boolean {
+  if (!json.trimEnd().includes('\n')) return false;
+  for (let at = 0; at >= 0 && at < json.length;) {
+    const end = json.indexOf('\n', at);
+    if ((end < 0 ? json.length : end) - at > lineMax) return false;
+    at = end < 0 ? -1 : end + 1;
+  }
+  return true;
+}
+
+/** Yields pieces of whole lines. Longer lines are divided. */
+export function* splitTextChunks(text: string): Generator<string, void> {
+  for (let at = 0; at < text.length;) {
+    const lineEnd = text.lastIndexOf('\n', at + chunkLength);
+    let end = text.length - at <= chunkLength ? text.length : lineEnd >= at ? lineEnd + 1 : at + chunkLength;
+    // Keep the two halves of a surrogate pair together.
+    if (/[\ud800-\udbff]/.test(text.charAt(end - 1))) end++;
+    yield text.slice(at, end);
+    at = end;
+  }
+}
+
+/** Yields JSON with a line for each item, or unchanged if it has lines of its own. */
+export function prettyJsonChunks(json: string): Iterable<string> {
+  return isJsonPrettyPrinted(json) ? splitTextChunks(json) : indentedJsonChunks(json, chunkLength);
+}
+
+export function formatValueChunks(value: JsonBytes, form: ValueDisplayFormat): Iterable<string> {
+  const text = typeof value === 'string' ? value : '';
+  switch (form) {
+    case 'json':
+      return prettyJsonChunks(text);
+    case 'yaml':
+      return jsonToYamlChunks(text, chunkLength);
+    case 'hex':
+      return hexDumpChunks(decodeJsonBytes(value), hexLength);
+    case 'base64':
+      return splitTextChunks(typeof value === 'string' ? toBase64(decodeJsonBytes(value)) : value.base64);
+    case 'text':
+      return splitTextChunks(text);
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * Shows what a write will change, then writes. If somebody else has written the key meanwhile, it
+ * shows that first, so that nobody overwrites a value that they have not seen.
+ */
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { ConsoleParams, JsonBytes, JsonKeyValue } from '../../protocol.ts';
+import { jsonBytesEqual } from '../bytes.ts';
+import { DiffView } from './diff-view.tsx';
+import { Notice, useUnmountSignal } from '../components.tsx';
+import { callConsoleApi, ConsoleRequestError } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+export interface WriteReviewProps {
+  readonly name: JsonBytes;
+  /** The pair that the user saw; undefined if there was none. */
+  readonly seen: JsonKeyValue | undefined;
+  readonly value: JsonBytes;
+  /** How long a new key is kept, even if somebody else has made it meanwhile. */
+  readonly life?: Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> | undefined;
+  /** The page may show an old value: read the current one first. */
+  readonly stale?: boolean;
+  readonly onBack?: () => void;
+  /** Called when the value may be stored from now on, and when it is certain that it is not. */
+  readonly onSent?: (mayBeStored: boolean) => void;
+  /** `theirs`: the user keeps what somebody else wrote. */
+  readonly onDone: (outcome: 'saved' | 'theirs') => void;
+}
+
+/** The current pair, after somebody else has written the key. */
+interface ConflictingWrite {
+  readonly pair: JsonKeyValue | undefined;
+}
+
+export function WriteReview({ name, seen, value, life, stale = false, onBack, onSent, onDone }: WriteReviewProps): JSX.Element {
+  const [theirs, setTheirs] = useState<ConflictingWrite>();
+  const [waiting, setWaiting] = useState(stale);
+  const [error, setError] = useState('');
+  const gone = useUnmountSignal();
+  const there = theirs === undefined ? seen : theirs.pair;
+  const attempt = async (step: () => Promise<void>): Promise<void> => {
+    setWaiting(true);
+    setError('');
+    await step().catch((problem: Error) => setError(problem.message));
+    setWaiting(false);
+  };
+  useEffect(() => {
+    if (!stale) return;
+    void attempt(async () => {
+      const { pair } = await callConsoleApi('key', { key: name });
+      if (pair?.modRevision !== seen?.modRevision) setTheirs({ pair });
+    });
+  }, []);
+  const save = async (): Promise<void> => {
+    onSent?.(true);
+    const question = { key: name, value, expected: there?.modRevision ?? 0, ...life };
+    const { saved, pair } = await callConsoleApi('save', question, gone).catch((problem: unknown) => {
+      if (!(problem instanceof ConsoleRequestError) || !problem.mayBeDone) onSent?.(false);
+      throw problem;
+    });
+    // The value is already stored: somebody wrote the same, or an earlier answer was lost.
+    const isKept = life === undefined || (life.ttl === undefined && (pair?.lease || '0') === life.lease);
+    const isThere = isKept && pair !== undefined && jsonBytesEqual(pair.value, value);
+    if (saved || isThere) onDone('saved');
+    else {
+      onSent?.(false);
+      setTheirs({ pair });
+    }
+  };
+  return (
+    <>
+      {theirs !== undefined && <Notice kind="bad">{conflictText(seen, theirs)}</Notice>}
+      {!(stale && waiting) && <DiffView before={there?.value ?? ''} after={value} />}
+      {error !== '' && <Notice kind="bad">{error}</Notice>}
+      <footer>
+        {theirs !== undefined && (
+          <button type="button" onClick={() => onDone('theirs')}>
+            {t.edit.takeTheirs}
+          </button>
+        )}
+        {onBack !== undefined && (
+          <button type="button" onClick={onBack}>
+            {t.edit.back}
+          </button>
+        )}
+        <button
+          type="button"
+          autoFocus
+          class={theirs === undefined ? 'primary' : 'danger'}
+          disabled={waiting}
+          onClick={() => void attempt(save)}
+        >
+          {saveText(theirs)}
+        </button>
+      </footer>
+    </>
+  );
+}
+
+function conflictText(seen: JsonKeyValue | undefined, theirs: ConflictingWrite): string {
+  if (theirs.pair === undefined) return (seen?.lease ?? '') === '' ? t.edit.deleted : t.edit.expired;
+  return seen === undefined ? t.edit.exists : t.edit.conflict(theirs.pair.modRevision);
+}
+
+function saveText(theirs: ConflictingWrite | undefined): string {
+  if (theirs === undefined) return t.edit.save;
+  return theirs.pair === undefined ? t.edit.create : t.edit.overwrite;
+}

@@ -1,0 +1,217 @@
+/** Shows folders or search results on one side, and the chosen key on the other. */
+import type { JSX } from 'preact';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
+import { type KeyAction, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
+import { jsonBytesMapKey, jsonBytesEqual } from '../bytes.ts';
+import type { ChangeFeedClient } from '../feed.ts';
+import { storedKeySeparator } from '../tree/separator.ts';
+import { JumpToKeyDialog } from '../tree/jump-dialog.tsx';
+import { KeyView, type KeyViewProps, type LatestKeyChange } from '../value/key-view.tsx';
+import { useShortcuts } from '../components.tsx';
+import type { UndoableDeletion } from '../batch/delete-dialog.tsx';
+import { TreeRowMenu, type TreeRowMenuProps } from '../tree/row-menu.tsx';
+import { SearchForm, SearchView } from './search-view.tsx';
+import { SelectionBar } from '../tree/selection-bar.tsx';
+import { useTreeSelection } from '../tree/selection.ts';
+import { prefetchedResponse, callConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+import { KeyTreeModel, type KeyTreeDataSource } from '../tree/tree-model.ts';
+import { isKeyInJsonRange, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
+import { TreeView } from '../tree/tree-view.tsx';
+
+export interface KeysViewProps {
+  readonly me: CurrentUserInfo;
+  readonly feed: ChangeFeedClient;
+  readonly chosen: JsonBytes | undefined;
+  readonly onChoose: (key: JsonBytes | undefined) => void;
+  readonly onDeleted: (deletion: UndoableDeletion) => void;
+}
+
+export function KeysView({ me, feed, chosen, onChoose, onDeleted }: KeysViewProps): JSX.Element {
+  const tree = useTree(me, feed);
+  const writes = me.writable.length > 0;
+  const selection = useTreeSelection(tree.model);
+  const [search, setSearch] = useState<{ readonly id: number; readonly query: SearchQuery }>();
+  const [menu, setMenu] = useState<Pick<TreeRowMenuProps, 'node' | 'place'>>();
+  const [jumping, setJumping] = useState<KeyTreeNode>();
+  const look = (query: SearchQuery): void => setSearch({ id: Date.now(), query });
+  const onDone = (): void => {
+    selection.clear();
+    // Finds may have been deleted or renamed.
+    if (search !== undefined) look(search.query);
+  };
+  const shown = useRef<DisplayedKeyRevision>(undefined);
+  const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
+  // If the value of a key is shown, a newer value is not deleted, wherever the deletion began.
+  const start = (action: KeyAction): void =>
+    begin(action.what === 'delete' && shown.current !== undefined ? { ...action, seen: [...(action.seen ?? []), shown.current] } : action);
+  const create = (): void => start({ what: 'create', prefix: parentKeyPrefix(chosen, tree.model.separator) });
+  useShortcuts((event) => {
+    if (event.key !== 'n' || !writes || event.ctrlKey || event.metaKey) return;
+    event.preventDefault();
+    create();
+  });
+  return (
+    <div class={`keys ${chosen === undefined ? '' : 'with-key'}`}>
+      <div class="side">
+        <SearchForm ranges={me.roots} onSearch={look} />
+        {search !== undefined ? (
+          <SearchView
+            key={search.id}
+            query={search.query}
+            chosen={chosen}
+            onChoose={onChoose}
+            onAction={!writes ? undefined : start}
+            onSearch={look}
+            onBack={() => setSearch(undefined)}
+          />
+        ) : (
+          <>
+            <div class="bar">
+              {selection.nodes.length === 0 ? (
+                <TreeBar tree={tree} onCreate={!writes ? undefined : create} />
+              ) : (
+                <SelectionBar ranges={selection.nodes.map(treeNodeRange)} onAction={!writes ? undefined : start} onClear={selection.clear} />
+              )}
+            </div>
+            <TreeView
+              model={tree.model}
+              chosen={chosen}
+              selection={selection}
+              onChoose={onChoose}
+              onMenu={(node, place) => setMenu({ node, place })}
+            />
+          </>
+        )}
+      </div>
+      <div class="main">
+        <ChosenKey
+          chosen={chosen}
+          readOnly={!mayWrite(me, chosen)}
+          feed={feed}
+          onAction={start}
+          onShown={(seen) => (shown.current = seen)}
+          onLeave={() => onChoose(undefined)}
+        />
+      </div>
+      {menu !== undefined && (
+        <TreeRowMenu {...menu} onAction={!writes ? undefined : start} onJump={setJumping} onClose={() => setMenu(undefined)} />
+      )}
+      {jumping !== undefined && (
+        <JumpToKeyDialog
+          prefix={tree.model.prefixOf(jumping)}
+          onClose={(key) => {
+            setJumping(undefined);
+            if (key !== undefined) void tree.model.jump(jumping, key);
+          }}
+        />
+      )}
+      {dialog}
+    </div>
+  );
+}
+
+/** Whether the visitor's roles allow to write this key. */
+function mayWrite({ writable }: CurrentUserInfo, key: JsonBytes | undefined): boolean {
+  return key !== undefined && writable.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)));
+}
+
+interface Tree {
+  readonly model: KeyTreeModel;
+  readonly reload: () => void;
+  readonly setSeparator: (separator: string) => void;
+}
+
+const treeSource: KeyTreeDataSource = {
+  folder: (question) => prefetchedResponse('folder', question) ?? callConsoleApi('folder', question),
+  counts: (question) => callConsoleApi('counts', question),
+  beforeDrawing: (step) => void requestAnimationFrame(step),
+  now: () => performance.now(),
+};
+
+/** The tree of all keys that the user may read. It follows the changes in the store. */
+function useTree(me: CurrentUserInfo, feed: ChangeFeedClient): Tree {
+  const [separator, setSeparator] = useState(storedKeySeparator);
+  const [round, setRound] = useState(0);
+  const model = useMemo(() => new KeyTreeModel(me, separator, treeSource), [JSON.stringify(me.roots), separator, round]);
+  // Listen before any other event can arrive: the answers that the model waits for do not contain
+  // later changes.
+  useLayoutEffect(() => feed.listen((line) => model.applyFeedMessage(line)), [model, feed]);
+  return { model, reload: () => setRound((n) => n + 1), setSeparator };
+}
+
+function TreeBar({ tree, onCreate }: { tree: Tree; onCreate: (() => void) | undefined }): JSX.Element {
+  return (
+    <>
+      {onCreate !== undefined && (
+        <button type="button" onClick={onCreate}>
+          {t.tree.create}
+        </button>
+      )}
+      <button type="button" onClick={tree.reload}>
+        {t.tree.reload}
+      </button>
+      <span class="space" />
+      <label class="inline">
+        {t.tree.separator}{' '}
+        <input
+          class="separator mono"
+          value={tree.model.separator}
+          maxLength={8}
+          onChange={(event) => {
+            const wanted = event.currentTarget.value === '' ? '/' : event.currentTarget.value;
+            localStorage.setItem('separator', wanted);
+            tree.setSeparator(wanted);
+          }}
+        />
+      </label>
+    </>
+  );
+}
+
+interface ChosenKeyProps {
+  readonly chosen: JsonBytes | undefined;
+  readonly readOnly: boolean;
+  readonly feed: ChangeFeedClient;
+  readonly onAction: (action: KeyAction) => void;
+  readonly onShown: KeyViewProps['onShown'];
+  readonly onLeave: () => void;
+}
+
+function ChosenKey({ chosen, readOnly, feed, onAction, onShown, onLeave }: ChosenKeyProps): JSX.Element {
+  const change = useLatestKeyChange(chosen, feed);
+  if (chosen === undefined) return <p class="quiet centre">{t.key.none}</p>;
+  return (
+    <>
+      <button type="button" class="back" onClick={onLeave}>
+        ← {t.views.keys}
+      </button>
+      <KeyView key={jsonBytesMapKey(chosen)} name={chosen} readOnly={readOnly} change={change} onAction={onAction} onShown={onShown} />
+    </>
+  );
+}
+
+/**
+ * Returns the newest change of the chosen key. The key is in the feed's focus, so that no flood of
+ * other changes hides it.
+ */
+function useLatestKeyChange(chosen: JsonBytes | undefined, feed: ChangeFeedClient): LatestKeyChange | undefined {
+  const [seen, setSeen] = useState<LatestKeyChange & { readonly id: string }>();
+  const chosenId = chosen === undefined ? '' : jsonBytesMapKey(chosen);
+  useEffect(() => {
+    if (chosen === undefined) return undefined;
+    feed.look({ range: { start: chosen, single: true }, text: '' });
+    const stop = feed.listen(({ focused, opened, revision: now }) => {
+      const own = (focused?.changes ?? []).filter(({ key }) => jsonBytesMapKey(key) === chosenId).sort((a, b) => a.revision - b.revision);
+      const last = own.at(-1);
+      if (last === undefined) return;
+      setSeen({ id: chosenId, revision: last.revision, deleted: last.type === 'delete', lastAt: opened === true ? now : undefined });
+    });
+    return () => {
+      stop();
+      feed.look(undefined);
+    };
+  }, [feed, chosenId]);
+  return seen?.id === chosenId ? seen : undefined;
+}

@@ -1,0 +1,139 @@
+/** Shows changes as they happen, the newest first. */
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { JsonBytes } from '../../protocol.ts';
+import { formatByteSize } from '../bytes.ts';
+import { type RecentChangeLog, type ChangeFilter, filterToFeedFocus, type ChangeGroup, type ReceivedChange } from '../change-log.ts';
+import type { ChangeFeedClient } from '../feed.ts';
+import { EscapedBytes } from '../components.tsx';
+import { t } from '../texts.ts';
+
+/** The list is drawn this often while changes come, ms. */
+const drawMs = 1_000;
+
+type OnChoose = (key: JsonBytes) => void;
+
+export function LiveChangesView({ feed, log, onChoose }: { feed: ChangeFeedClient; log: RecentChangeLog; onChoose: OnChoose }): JSX.Element {
+  const [filter, setFilter] = useState(log.filter);
+  const [paused, setPaused] = useState(false);
+  const { groups, rate, draw } = useRecent(log, paused);
+  useEffect(() => feed.look(filterToFeedFocus(filter)), [feed, filter]);
+  useEffect(() => () => feed.look(undefined), [feed]);
+  const choose = (next: ChangeFilter): void => {
+    log.filter = next;
+    setFilter(next);
+    draw();
+  };
+  return (
+    <div class="live">
+      <FilterBar filter={filter} onChange={choose} paused={paused} onPause={setPaused} rate={rate} />
+      {groups.length === 0 && <p class="quiet centre">{t.live.empty}</p>}
+      <ol aria-label={t.live.label}>
+        {groups.map((group) => (
+          <GroupLines key={group.id} group={group} onChoose={onChoose} />
+        ))}
+      </ol>
+    </div>
+  );
+}
+
+interface Recent {
+  readonly groups: readonly ChangeGroup[];
+  /** Changes per second, including those that are not shown. */
+  readonly rate: number;
+}
+
+/**
+ * Returns the collected changes, updated now and then. During a pause, the list does not change;
+ * afterwards it shows what came meanwhile.
+ */
+function useRecent(log: RecentChangeLog, paused: boolean): Recent & { readonly draw: () => void } {
+  const [recent, setRecent] = useState<Recent>({ groups: log.groups, rate: 0 });
+  const isPaused = useRef(paused);
+  isPaused.current = paused;
+  useEffect(() => {
+    let { count } = log;
+    let drawn = performance.now();
+    const timer = setInterval(() => {
+      const now = performance.now();
+      const rate = Math.round((1000 * (log.count - count)) / (now - drawn));
+      ({ count } = log);
+      drawn = now;
+      setRecent((before) => {
+        const groups = isPaused.current ? before.groups : log.groups;
+        return before.groups === groups && before.rate === rate ? before : { groups, rate };
+      });
+    }, drawMs);
+    return () => clearInterval(timer);
+  }, [log]);
+  return { ...recent, draw: () => setRecent((before) => ({ ...before, groups: log.groups })) };
+}
+
+interface FilterBarProps {
+  readonly filter: ChangeFilter;
+  readonly onChange: (filter: ChangeFilter) => void;
+  readonly paused: boolean;
+  readonly onPause: (paused: boolean) => void;
+  readonly rate: number;
+}
+
+function FilterBar({ filter, onChange, paused, onPause, rate }: FilterBarProps): JSX.Element {
+  const { prefix, part } = filter;
+  return (
+    <div class="bar">
+      <label>
+        {t.live.prefix}
+        <input
+          class="mono"
+          value={prefix}
+          spellcheck={false}
+          onInput={(event) => onChange({ ...filter, prefix: event.currentTarget.value })}
+        />
+      </label>
+      <label>
+        {t.live.filter}
+        <input class="mono" value={part} spellcheck={false} onInput={(event) => onChange({ ...filter, part: event.currentTarget.value })} />
+      </label>
+      <button type="button" aria-pressed={paused} onClick={() => onPause(!paused)}>
+        {paused ? t.live.resume : t.live.pause}
+      </button>
+      <span class="quiet">{t.live.rate(rate)}</span>
+    </div>
+  );
+}
+
+/**
+ * Draws the lines of a group only once, since the list may have thousands of lines when others
+ * come.
+ */
+function GroupLines({ group, onChoose }: { group: ChangeGroup; onChoose: OnChoose }): JSX.Element {
+  return useMemo(
+    () => (
+      <>
+        {group.missed > 0 && <li class="missed quiet">{t.live.missed(group.missed)}</li>}
+        {group.changes.map((heard) => (
+          <ChangeLine key={heard.id} heard={heard} onChoose={onChoose} />
+        ))}
+      </>
+    ),
+    [group],
+  );
+}
+
+function ChangeLine({ heard: { at, change }, onChoose }: { heard: ReceivedChange; onChoose: OnChoose }): JSX.Element {
+  return (
+    <li class={change.type}>
+      <time class="quiet">{at.toTimeString().slice(0, 8)}</time>
+      <span class="revision">{change.revision}</span>
+      <span class="type">{change.type === 'put' ? t.history.put : t.history.delete}</span>
+      <button type="button" class="link mono" onClick={() => onChoose(change.key)}>
+        <EscapedBytes value={change.key} />
+      </button>
+      {change.type === 'put' && (
+        <span class="preview mono">
+          <EscapedBytes value={change.preview} /> <span class="quiet">{formatByteSize(change.size)}</span>
+        </span>
+      )}
+    </li>
+  );
+}

@@ -1,0 +1,91 @@
+/** Dialogs for an administrator's operations on the cluster or a member. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { MemberOverview, AdminOperation } from '../../protocol.ts';
+import { ConfirmDialog } from '../components.tsx';
+import { callConsoleApi, startDownload } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+/**
+ * Revisions that a compaction keeps by default. People most often want to restore the newest
+ * changes.
+ */
+const keptRevisions = 1_000;
+
+export type AdminOperationKind = Exclude<keyof typeof t.operations, 'revoke-lease'>;
+
+/** The chosen operation, and the member that it concerns. */
+export interface SelectedAdminOperation {
+  readonly what: AdminOperationKind;
+  readonly member?: MemberOverview | undefined;
+}
+
+const dangerous: ReadonlySet<string> = new Set(['remove-member', 'compact', 'disarm-corrupt']);
+
+export function AdminOperationDialog({ chosen, revision, onClose }: { chosen: SelectedAdminOperation; revision: number; onClose: () => void }): JSX.Element {
+  const { what, member } = chosen;
+  const { label, about } = t.operations[what];
+  const [text, setText] = useState(what === 'compact' && revision > keptRevisions ? String(revision - keptRevisions) : '');
+  const [learner, setLearner] = useState(true);
+  const run = async (gone: AbortSignal): Promise<string | undefined> => {
+    const id = member?.id ?? '';
+    if (what !== 'snapshot') return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), gone)).text;
+    await startDownload({ what, member: id });
+    return undefined;
+  };
+  return (
+    <ConfirmDialog
+      title={member === undefined ? label : `${label}: ${member.name || member.id}`}
+      about={about}
+      button={label}
+      danger={dangerous.has(what)}
+      run={run}
+      onClose={onClose}
+    >
+      {what === 'compact' && (
+        <label>
+          {t.history.revision}
+          <input type="number" required min={1} max={revision} value={text} onInput={(event) => setText(event.currentTarget.value)} />
+        </label>
+      )}
+      {what === 'add-member' && (
+        <>
+          <label>
+            {t.cluster.peerUrl}
+            <input
+              class="mono"
+              required
+              value={text}
+              placeholder="http://10.0.0.4:2380"
+              onInput={(event) => setText(event.currentTarget.value)}
+            />
+          </label>
+          <label class="inline">
+            <input type="checkbox" checked={learner} onChange={(event) => setLearner(event.currentTarget.checked)} /> {t.cluster.learner}
+          </label>
+        </>
+      )}
+    </ConfirmDialog>
+  );
+}
+
+/** The contents of the dialog's fields, if it has any. */
+interface FormValues {
+  readonly text: string;
+  readonly learner: boolean;
+}
+
+function buildOperation(what: Exclude<AdminOperationKind, 'snapshot'>, member: string, { text, learner }: FormValues): AdminOperation {
+  switch (what) {
+    case 'compact':
+      return { what, revision: Number(text) };
+    case 'disarm':
+      return { what, alarm: 'no-space' };
+    case 'disarm-corrupt':
+      return { what: 'disarm', alarm: 'corrupt' };
+    case 'add-member':
+      return { what, peerUrls: text.split(/[\s,]+/).filter((url) => url !== ''), learner };
+    default:
+      return { what, member };
+  }
+}

@@ -1,0 +1,181 @@
+/** The search form, and the finds as they arrive. */
+import type { JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { JsonBytes, AccessRange, SearchKind, SearchProgressMessage, SearchQuery } from '../../protocol.ts';
+import type { KeyAction } from '../batch/key-actions.tsx';
+import { jsonBytesMapKey, toDisplayString } from '../bytes.ts';
+import { EscapedBytes, Notice, useShortcuts } from '../components.tsx';
+import { SelectionBar } from '../tree/selection-bar.tsx';
+import { streamConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+type SearchMatch = NonNullable<SearchProgressMessage['found']>[number];
+
+export function SearchForm({ ranges, onSearch }: { ranges: readonly AccessRange[]; onSearch: (query: SearchQuery) => void }): JSX.Element {
+  const [text, setText] = useState('');
+  const [kind, setKind] = useState<SearchKind>('contains');
+  const [values, setValues] = useState(false);
+  const [ignoreCase, setIgnoreCase] = useState(false);
+  const input = useRef<HTMLInputElement>(null);
+  useShortcuts((event) => {
+    if (event.key !== '/') return;
+    event.preventDefault();
+    input.current?.focus();
+  });
+  return (
+    <form
+      class="search"
+      role="search"
+      onSubmit={(event) => {
+        event.preventDefault();
+        if (text !== '') onSearch({ ranges, text, kind, values, ignoreCase });
+      }}
+    >
+      <div class="bar">
+        <input
+          ref={input}
+          type="search"
+          value={text}
+          placeholder={t.search.placeholder}
+          aria-label={t.search.label}
+          autocomplete="off"
+          spellcheck={false}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+        <select aria-label={t.search.kind} value={kind} onChange={(event) => setKind(event.currentTarget.value as SearchKind)}>
+          {Object.entries(t.search.kinds).map(([id, label]) => (
+            <option key={id} value={id}>
+              {label}
+            </option>
+          ))}
+        </select>
+        <button type="submit">{t.search.go}</button>
+      </div>
+      <div class="bar small">
+        <label class="inline">
+          <input type="checkbox" checked={values} onChange={(event) => setValues(event.currentTarget.checked)} /> {t.search.values}
+        </label>
+        <label class="inline">
+          <input type="checkbox" checked={ignoreCase} onChange={(event) => setIgnoreCase(event.currentTarget.checked)} />{' '}
+          {t.search.ignoreCase}
+        </label>
+      </div>
+    </form>
+  );
+}
+
+export interface SearchViewProps {
+  readonly query: SearchQuery;
+  readonly chosen: JsonBytes | undefined;
+  readonly onChoose: (key: JsonBytes) => void;
+  /** Undefined if the user may not change anything. */
+  readonly onAction: ((action: KeyAction) => void) | undefined;
+  readonly onSearch: (query: SearchQuery) => void;
+  readonly onBack: () => void;
+}
+
+export function SearchView({ query, chosen, onChoose, onAction, onSearch, onBack }: SearchViewProps): JSX.Element {
+  const [found, setFound] = useState<readonly SearchMatch[]>([]);
+  const [state, setState] = useState<SearchProgressMessage>({ scanned: 0, total: 0 });
+  const [error, setError] = useState('');
+  const [stopped, setStopped] = useState(false);
+  const [ticked, setTicked] = useState<ReadonlyMap<string, SearchMatch>>(new Map());
+  const [search] = useState(() => new AbortController());
+  useEffect(() => {
+    streamConsoleApi('search', query, search.signal, (line) => {
+      if (line.found !== undefined && line.found.length > 0) setFound((all) => [...all, ...(line.found ?? [])]);
+      setState(line);
+    }).catch((problem: Error) => {
+      if (!search.signal.aborted) setError(problem.message);
+    });
+    return () => search.abort();
+  }, []);
+  const tick = (finds: readonly SearchMatch[], on: boolean): void => {
+    const next = new Map(ticked);
+    for (const one of finds) {
+      if (on) next.set(jsonBytesMapKey(one.key), one);
+      else next.delete(jsonBytesMapKey(one.key));
+    }
+    setTicked(next);
+  };
+  const running = state.end === undefined && !stopped && error === '';
+  return (
+    <div class="finds">
+      <p class="bar" role="status">
+        {t.search.progress(found.length, state.scanned, state.total)}
+        <span class="space" />
+        {running && (
+          <button
+            type="button"
+            onClick={() => {
+              search.abort();
+              setStopped(true);
+            }}
+          >
+            {t.search.stop}
+          </button>
+        )}
+        <button type="button" onClick={onBack}>
+          {t.search.back}
+        </button>
+      </p>
+      {error !== '' && <Notice kind="bad">{error}</Notice>}
+      {found.length > 0 && (
+        <div class="bar">
+          <input
+            type="checkbox"
+            aria-label={t.search.all}
+            checked={ticked.size === found.length}
+            onChange={(event) => tick(found, event.currentTarget.checked)}
+          />
+          {ticked.size === 0 ? (
+            <span class="quiet">{t.search.all}</span>
+          ) : (
+            <SelectionBar
+              ranges={[...ticked.values()].map(({ key }) => ({ start: key, single: true }))}
+              // A search in values shows a part of each value.
+              seen={[...ticked.values()].flatMap((one) => (one.excerpt === undefined ? [] : [{ key: one.key, revision: one.modRevision }]))}
+              onAction={onAction}
+              onClear={() => setTicked(new Map())}
+            />
+          )}
+        </div>
+      )}
+      <ul>
+        {found.map((one) => (
+          <li key={jsonBytesMapKey(one.key)}>
+            <input
+              type="checkbox"
+              aria-label={t.tree.select(toDisplayString(one.key))}
+              checked={ticked.has(jsonBytesMapKey(one.key))}
+              onChange={(event) => tick([one], event.currentTarget.checked)}
+            />{' '}
+            <button
+              type="button"
+              class={`link ${chosen !== undefined && jsonBytesMapKey(chosen) === jsonBytesMapKey(one.key) ? 'chosen' : ''}`}
+              onClick={() => onChoose(one.key)}
+            >
+              <EscapedBytes value={one.key} />
+            </button>
+            {one.excerpt !== undefined && (
+              <div class="quiet mono">
+                <EscapedBytes value={one.excerpt} />
+              </div>
+            )}
+          </li>
+        ))}
+      </ul>
+      {state.end === 'all' && found.length === 0 && (
+        <Notice>
+          {t.search.none}{' '}
+          {!query.ignoreCase && (
+            <button type="button" onClick={() => onSearch({ ...query, ignoreCase: true })}>
+              {t.search.anyCase}
+            </button>
+          )}
+        </Notice>
+      )}
+      {state.end === 'full' && <Notice>{t.search.full}</Notice>}
+    </div>
+  );
+}

@@ -1,0 +1,177 @@
+/** Dialogs for changes of users, roles and permissions. Each says whom the change affects. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { AuthChangeRequest, ConsolePermission, AccessRange } from '../../protocol.ts';
+import { jsonPrefixRange } from '../bytes.ts';
+import { ConfirmDialog } from '../components.tsx';
+import { callConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+
+/** What a dialog changes. Its fields supply the rest. */
+export type AuthDialogAction =
+  | { readonly what: 'add-user' | 'add-role' }
+  | { readonly what: 'set-password'; readonly name: string }
+  | { readonly what: 'delete-user'; readonly name: string }
+  | { readonly what: 'give-role'; readonly name: string; readonly roles: readonly string[] }
+  | { readonly what: 'take-role'; readonly name: string; readonly role: string }
+  | { readonly what: 'delete-role'; readonly role: string }
+  | { readonly what: 'grant'; readonly role: string }
+  | { readonly what: 'revoke'; readonly role: string; readonly range: AccessRange; readonly text: string }
+  | { readonly what: 'switch'; readonly on: boolean };
+
+interface FormValues {
+  readonly name: string;
+  readonly password: string;
+  readonly role: string;
+  readonly type: ConsolePermission['type'];
+  readonly key: string;
+}
+
+/** Reads a key, or with `*` at the end a prefix. */
+export function parsePermissionRange(text: string): AccessRange {
+  return text.endsWith('*') ? jsonPrefixRange(text.slice(0, -1)) : { start: text, single: true };
+}
+
+const dangerous: ReadonlySet<string> = new Set(['delete-user', 'delete-role', 'take-role', 'revoke']);
+
+export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction; onClose: (done: boolean) => void }): JSX.Element {
+  const [filled, setFilled] = useState<FormValues>({
+    name: '',
+    password: '',
+    role: change.what === 'give-role' ? (change.roles[0] ?? '') : '',
+    type: 'read',
+    key: '',
+  });
+  const fill = (part: Partial<FormValues>): void => setFilled((before) => ({ ...before, ...part }));
+  const { title, about, button } = dialogTexts(change);
+  return (
+    <ConfirmDialog
+      title={title}
+      about={about}
+      button={button}
+      danger={dangerous.has(change.what) || (change.what === 'switch' && !change.on)}
+      run={async (gone) => {
+        await callConsoleApi('administer', buildAuthRequest(change, filled), gone);
+        return undefined;
+      }}
+      onClose={onClose}
+    >
+      <div class="fields">
+        <Fields change={change} filled={filled} onFill={fill} />
+      </div>
+    </ConfirmDialog>
+  );
+}
+
+interface FieldsProps {
+  readonly change: AuthDialogAction;
+  readonly filled: FormValues;
+  readonly onFill: (part: Partial<FormValues>) => void;
+}
+
+function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
+  const { what } = change;
+  const permits = what === 'add-user' || what === 'add-role' || what === 'grant';
+  return (
+    <>
+      {(what === 'add-user' || what === 'add-role') && (
+        <label>
+          {what === 'add-user' ? t.users.user : t.users.role}
+          <input
+            autoFocus
+            required
+            autocomplete="off"
+            value={filled.name}
+            onInput={(event) => onFill({ name: event.currentTarget.value })}
+          />
+        </label>
+      )}
+      {(what === 'add-user' || what === 'set-password') && (
+        <label>
+          {t.login.password}
+          <input
+            type="password"
+            required
+            autocomplete="new-password"
+            value={filled.password}
+            onInput={(event) => onFill({ password: event.currentTarget.value })}
+          />
+        </label>
+      )}
+      {what === 'give-role' && (
+        <label>
+          {t.users.role}
+          <select value={filled.role} onChange={(event) => onFill({ role: event.currentTarget.value })}>
+            {change.roles.map((role) => (
+              <option key={role}>{role}</option>
+            ))}
+          </select>
+        </label>
+      )}
+      {permits && (
+        <>
+          <label>
+            {t.users.may}
+            <select value={filled.type} onChange={(event) => onFill({ type: event.currentTarget.value as ConsolePermission['type'] })}>
+              {Object.entries(t.users.types).map(([type, label]) => (
+                <option key={type} value={type}>
+                  {label}
+                </option>
+              ))}
+            </select>
+          </label>
+          <label>
+            {t.users.key}
+            <input
+              class="mono"
+              placeholder="config/app/*"
+              value={filled.key}
+              onInput={(event) => onFill({ key: event.currentTarget.value })}
+            />
+          </label>
+        </>
+      )}
+    </>
+  );
+}
+
+function dialogTexts(change: AuthDialogAction): { readonly title: string; readonly about: string; readonly button: string } {
+  const { changes } = t.users;
+  switch (change.what) {
+    case 'take-role':
+      return changes[change.what](change.name, change.role);
+    case 'revoke':
+      return changes[change.what](change.role, change.text);
+    case 'switch':
+      return change.on ? changes.on : changes.off;
+    case 'add-user':
+    case 'add-role':
+      return changes[change.what];
+    case 'grant':
+    case 'delete-role':
+      return changes[change.what](change.role);
+    default:
+      return changes[change.what](change.name);
+  }
+}
+
+function buildAuthRequest(change: AuthDialogAction, { name, password, role, type, key }: FormValues): AuthChangeRequest {
+  const permission = key === '' ? undefined : { type, range: parsePermissionRange(key) };
+  switch (change.what) {
+    case 'add-user':
+      return { what: 'add-user', name, password, permission };
+    case 'add-role':
+      return { what: 'add-role', role: name, permission };
+    case 'set-password':
+      return { ...change, password };
+    case 'give-role':
+      return { what: 'give-role', name: change.name, role };
+    case 'grant':
+      if (permission === undefined) throw new Error(t.users.noKey);
+      return { ...change, permission };
+    case 'revoke':
+      return { what: 'revoke', role: change.role, range: change.range };
+    default:
+      return change;
+  }
+}

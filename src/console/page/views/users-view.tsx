@@ -1,0 +1,230 @@
+/** Shows users, roles and their permissions. */
+import type { JSX } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import type { ConsoleResponse, CurrentUserInfo, AccessRange } from '../../protocol.ts';
+import { toDisplayString } from '../bytes.ts';
+import { ErrorNotice, Notice, usePolling } from '../components.tsx';
+import { callConsoleApi } from '../api-client.ts';
+import { t } from '../texts.ts';
+import { isWholeKeyspace, isPrefixJsonRange } from '../tree/tree-node.ts';
+import { type AuthDialogAction, AuthChangeDialog, parsePermissionRange } from './users-dialogs.tsx';
+
+function rangeText(range: AccessRange): string {
+  if (range.single === true) return toDisplayString(range.start);
+  if (isWholeKeyspace(range)) return t.users.all;
+  if (isPrefixJsonRange(range)) return t.users.below(toDisplayString(range.start));
+  return range.end === undefined ? t.users.from(toDisplayString(range.start)) : t.users.between(toDisplayString(range.start), toDisplayString(range.end));
+}
+
+type UsersResponse = ConsoleResponse<'users'>;
+
+/** Each user and role in an answer costs a call. Other administrators' changes appear this fast. */
+const pauseMs = (found: UsersResponse | undefined): number => Math.max(5_000, 50 * ((found?.users.length ?? 0) + (found?.roles.length ?? 0)));
+
+type OnChange = ((change: AuthDialogAction) => void) | undefined;
+
+export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
+  const { value, error, reload } = usePolling((signal) => callConsoleApi('users', {}, signal), pauseMs);
+  const [change, setChange] = useState<AuthDialogAction>();
+  const failed = error !== undefined && <ErrorNotice error={error} denied={t.users.denied} onAgain={reload} />;
+  if (value === undefined) return failed || <p class="quiet">{t.loading}</p>;
+  const onChange = me.admin && !me.readOnly ? setChange : undefined;
+  return (
+    <div class="page">
+      {failed}
+      {!value.enabled && <Notice>{t.users.off}</Notice>}
+      {value.users.length > 0 && <PermissionCheckForm users={value.users} change={change} />}
+      <Users found={value} onChange={onChange} />
+      <Roles found={value} onChange={onChange} />
+      {change !== undefined && (
+        <AuthChangeDialog
+          change={change}
+          onClose={() => {
+            setChange(undefined);
+            // Reload after a failure, too: the change may have been made, and only its answer lost.
+            reload();
+          }}
+        />
+      )}
+    </div>
+  );
+}
+
+function Users({ found: { enabled, users, roles }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
+  return (
+    <>
+      <div class="bar">
+        <h2>{t.users.users}</h2>
+        <span class="space" />
+        {onChange !== undefined && (
+          <>
+            <button type="button" onClick={() => onChange({ what: 'switch', on: !enabled })}>
+              {enabled ? t.users.changes.off.title : t.users.changes.on.title}
+            </button>
+            <button type="button" onClick={() => onChange({ what: 'add-user' })}>
+              {t.users.changes['add-user'].title}
+            </button>
+          </>
+        )}
+      </div>
+      {users.length === 0 && <p class="quiet">{t.users.noUsers}</p>}
+      <ul class="cards">
+        {users.map(({ name, roles: own }) => (
+          <li key={name}>
+            <h3>
+              <bdi>{name}</bdi>
+            </h3>
+            {own.map((role) => (
+              <span key={role} class="badge">
+                <bdi>{role}</bdi>
+                {onChange !== undefined && (
+                  <RevokeButton
+                    label={t.users.changes['take-role'](name, role).title}
+                    onClick={() => onChange({ what: 'take-role', name, role })}
+                  />
+                )}
+              </span>
+            ))}
+            {onChange !== undefined && (
+              <div class="bar small">
+                <button
+                  type="button"
+                  onClick={() => onChange({ what: 'give-role', name, roles: grantableRoles(own, roles) })}
+                  disabled={grantableRoles(own, roles).length === 0}
+                >
+                  {t.users.giveRole}
+                </button>
+                <button type="button" onClick={() => onChange({ what: 'set-password', name })}>
+                  {t.login.password}
+                </button>
+                <button type="button" class="danger" onClick={() => onChange({ what: 'delete-user', name })}>
+                  {t.tree.delete}
+                </button>
+              </div>
+            )}
+          </li>
+        ))}
+      </ul>
+    </>
+  );
+}
+
+/** Returns the roles that a user does not have yet. Root can always be given, but is never proposed. */
+function grantableRoles(own: readonly string[], roles: UsersResponse['roles']): readonly string[] {
+  const others = roles.map(({ name }) => name).filter((name) => name !== 'root');
+  return [...others, 'root'].filter((name) => !own.includes(name));
+}
+
+function RevokeButton({ label, onClick }: { label: string; onClick: () => void }): JSX.Element {
+  return (
+    <button type="button" class="plain take" aria-label={label} title={label} onClick={onClick}>
+      ✕
+    </button>
+  );
+}
+
+function Roles({ found: { roles }, onChange }: { found: UsersResponse; onChange: OnChange }): JSX.Element {
+  return (
+    <>
+      <div class="bar">
+        <h2>{t.users.roles}</h2>
+        <span class="space" />
+        {onChange !== undefined && (
+          <button type="button" onClick={() => onChange({ what: 'add-role' })}>
+            {t.users.changes['add-role'].title}
+          </button>
+        )}
+      </div>
+      <ul class="cards">
+        {roles.map(({ name: role, permissions }) => (
+          <li key={role}>
+            <h3>
+              <bdi>{role}</bdi>
+            </h3>
+            {role === 'root' && <div>{t.users.all}</div>}
+            {permissions.map(({ type, range }, i) => (
+              <div key={i}>
+                {t.users.types[type]}: <bdi class="mono">{rangeText(range)}</bdi>
+                {onChange !== undefined && (
+                  <RevokeButton
+                    label={t.users.changes.revoke(role, rangeText(range)).title}
+                    onClick={() => onChange({ what: 'revoke', role, range, text: rangeText(range) })}
+                  />
+                )}
+              </div>
+            ))}
+            {onChange !== undefined && (
+              <div class="bar small">
+                {role !== 'root' && (
+                  <button type="button" onClick={() => onChange({ what: 'grant', role })}>
+                    {t.users.allow}
+                  </button>
+                )}
+                <button type="button" class="danger" onClick={() => onChange({ what: 'delete-role', role })}>
+                  {t.tree.delete}
+                </button>
+              </div>
+            )}
+          </li>
+        ))}
+      </ul>
+    </>
+  );
+}
+
+/** @param props.change  the open dialog, which may change the answer */
+function PermissionCheckForm({ users, change }: { users: UsersResponse['users']; change: AuthDialogAction | undefined }): JSX.Element {
+  const [chosen, setUser] = useState('');
+  // The chosen user may have been deleted.
+  const user = (users.find(({ name }) => name === chosen) ?? users[0])?.name ?? '';
+  const [write, setWrite] = useState(false);
+  const [key, setKey] = useState('');
+  // A new object when the answer may be another: an old answer is not shown.
+  const question = useMemo(() => ({ user, range: parsePermissionRange(key), write }), [user, key, write, change]);
+  const [answer, setAnswer] = useState<{ readonly to: object; readonly kind: 'good' | 'bad'; readonly text: string }>();
+  const submit = async (): Promise<void> => {
+    const to = question;
+    try {
+      const { may, roles } = await callConsoleApi('may', question);
+      setAnswer(may ? { to, kind: 'good', text: t.users.yes(roles.join(', ')) } : { to, kind: 'bad', text: t.users.no });
+    } catch (problem) {
+      setAnswer({ to, kind: 'bad', text: (problem as Error).message });
+    }
+  };
+  return (
+    <form
+      class="may"
+      onSubmit={(event) => {
+        event.preventDefault();
+        void submit();
+      }}
+    >
+      <h2>{t.users.question}</h2>
+      <div class="bar">
+        <label>
+          {t.users.user}
+          <select value={user} onChange={(event) => setUser(event.currentTarget.value)}>
+            {users.map(({ name }) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </label>
+        <label>
+          {t.users.what}
+          <select value={write ? 'write' : 'read'} onChange={(event) => setWrite(event.currentTarget.value === 'write')}>
+            <option value="read">{t.users.read}</option>
+            <option value="write">{t.users.write}</option>
+          </select>
+        </label>
+        <label class="space">
+          {t.users.key}
+          <input class="mono" required value={key} onInput={(event) => setKey(event.currentTarget.value)} />
+        </label>
+        <button type="submit" class="primary">
+          {t.users.ask}
+        </button>
+      </div>
+      {answer?.to === question && <Notice kind={answer.kind}>{answer.text}</Notice>}
+    </form>
+  );
+}

@@ -1,0 +1,72 @@
+/**
+ * The common part of both kinds of disk threads: jobs, and the handles through which they are
+ * submitted.
+ */
+import { getSystemErrorName } from 'node:util';
+import type { DiskError, DiskFile, DiskOp, DiskThread } from '../../base/disk.ts';
+import { invariant } from '../../base/invariant.ts';
+
+type JobDone = (error: DiskError | undefined, syncMs: number) => void;
+
+/** The parts of a file that a thread uses. */
+export interface DiskThreadFile extends DiskFile {
+  readonly fd: number;
+  /** A descriptor that reads or writes past the page cache, if the system has that. */
+  uncachedFd(): number | undefined;
+  /** Keeps the descriptor open until `releaseFd` was called as many times. */
+  retainFd(): void;
+  releaseFd(): void;
+}
+
+export interface DiskJob {
+  readonly ops: readonly DiskOp[];
+  readonly done: JobDone;
+  readonly owner: DiskThreadHandle;
+  /** The first operation that was not passed on completely, and how many of its bytes were. */
+  next: number;
+  written: number;
+  error: DiskError | undefined;
+  syncMs: number;
+}
+
+/** The parts of a thread that a handle uses. */
+export interface DiskJobQueue {
+  readonly name: string;
+  submit(job: DiskJob, brief: boolean): void;
+  /** Called when a handle is closed. */
+  release(): void;
+}
+
+/** One of the handles that share a thread. */
+export class DiskThreadHandle implements DiskThread {
+  readonly #thread: DiskJobQueue;
+  #closed = false;
+  pending = 0;
+
+  constructor(thread: DiskJobQueue) {
+    this.#thread = thread;
+  }
+
+  submit(ops: readonly DiskOp[], done: JobDone, brief = false): void {
+    invariant(!this.#closed, 'a job goes to an open thread', { thread: this.#thread.name });
+    this.pending++;
+    this.#thread.submit({ ops, done, owner: this, next: 0, written: 0, error: undefined, syncMs: 0 }, brief);
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#thread.release();
+  }
+}
+
+export function errnoName(errno: number): string {
+  const name = getSystemErrorName(errno);
+  return /^E[A-Z0-9]+$/.test(name) ? name : 'EIO';
+}
+
+/** The operation and path for an error. */
+export function diskOpErrorContext(op: DiskOp): { op: string; path: string } {
+  if ('file' in op) return { op: op.kind, path: op.file.path };
+  return { op: op.kind, path: op.kind === 'rename' ? op.from : op.path };
+}

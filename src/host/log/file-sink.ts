@@ -1,0 +1,258 @@
+/**
+ * Writes a log to a file through libuv's pool, one write at a time. Lines that a full or slow disk
+ * does not accept are dropped and counted; `losses` is told at once, and the file contains the
+ * number as soon as it can be written again. A partly written line is completed first, so that
+ * every row of the file is one line.
+ */
+import { closeSync, fstatSync, mkdirSync, openSync, readSync, statSync, write, writeSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { LogSink } from './log.ts';
+import { formatDroppedLinesNotice, parseDroppedLineCount } from './log-loss.ts';
+import type { RotatingLogFile } from './rotating-log-file.ts';
+
+/** Maximum number of lines per write to a rotating file. */
+const linesPerWriteMax = 10_000;
+/** How long `flush` waits for a pending write when the process ends, ms. */
+const flushMs = 500;
+const lineEnd = 0x0a;
+
+export interface LogLossObserver {
+  /** Called for the first dropped line since the last successful write. */
+  began(why: string): void;
+  /** Called when the file can be written again, with the number of missing lines. */
+  ended(dropped: number): void;
+  /** Called when somebody has deleted the file, and a new one begins. */
+  deleted(): void;
+}
+
+export interface FileLogSinkOptions {
+  /**
+   * The path of a file that this sink has opened and will close; undefined for a standard stream.
+   */
+  readonly path?: string | undefined;
+  readonly rotated?: RotatingLogFile | undefined;
+  /** Maximum number of bytes that wait for the disk. */
+  readonly heldBytesMax: number;
+  readonly losses?: LogLossObserver | undefined;
+}
+
+export class FileLogSink implements LogSink {
+  #fd: number;
+  readonly #options: FileLogSinkOptions;
+  #lines: string[] = [];
+  #heldBytes = 0;
+  /** Number of dropped lines that the file does not mention yet, and the reason. */
+  #dropped = 0;
+  #dropReason = '';
+  /** Number of lines dropped since the last successful write. */
+  #missing = 0;
+  /** The missing part of the file's last line. */
+  #rest: Buffer | undefined;
+  #writing = false;
+  /** Size of the file after the pending write. */
+  #sizeAfter = 0;
+  #closed = false;
+
+  constructor(fd: number, options: FileLogSinkOptions) {
+    this.#fd = fd;
+    this.#options = options;
+    // The file ends within a line: its last process was killed, or the disk was full.
+    if (options.path !== undefined && endsWithinLine(options.path)) this.#rest = Buffer.of(lineEnd);
+  }
+
+  write(line: string): void {
+    if (this.#closed) return;
+    if (this.#heldBytes + line.length > this.#options.heldBytesMax) {
+      this.#drop(1, 'the file is too slow');
+      return;
+    }
+    if (this.#lines.length === 0) this.#reportLoss();
+    this.#hold(line);
+    if (!this.#writing) this.#pump();
+  }
+
+  #hold(line: string): void {
+    this.#lines.push(line);
+    this.#heldBytes += line.length;
+  }
+
+  #drop(count: number, why: string): void {
+    if (this.#missing === 0) this.#options.losses?.began(why);
+    this.#missing += count;
+    this.#dropped += count;
+    this.#dropReason = why;
+  }
+
+  #reportLoss(): void {
+    if (this.#dropped === 0) return;
+    this.#hold(formatDroppedLinesNotice(this.#dropReason, this.#dropped));
+    this.#dropped = 0;
+  }
+
+  #pump(): void {
+    if (this.#lines.length === 0) return;
+    const gone = this.#reopenIfDeleted();
+    if (gone !== undefined) {
+      this.#handleWriteFailure(Buffer.alloc(0), false, gone);
+      return;
+    }
+    const rest = this.#rest;
+    if (rest !== undefined) {
+      this.#rest = undefined;
+      this.#send(rest, true);
+      return;
+    }
+    this.#reportLoss();
+    this.#send(this.#options.rotated === undefined ? this.#takeAll() : this.#takeForFile(this.#options.rotated), false);
+  }
+
+  /**
+   * Begins a new file if somebody has deleted this one: what is written to it would be lost with it.
+   * Returns the reason if that fails. A file that was moved is continued.
+   */
+  #reopenIfDeleted(): string | undefined {
+    const { path, losses } = this.#options;
+    if (path === undefined || !isDeleted(this.#fd, path)) return undefined;
+    try {
+      mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+      const next = openSync(path, 'a', 0o600);
+      closeSync(this.#fd);
+      this.#fd = next;
+    } catch (error) {
+      return (error as Error).message;
+    }
+    this.#rest = undefined;
+    losses?.deleted();
+    return undefined;
+  }
+
+  #takeAll(): Buffer {
+    const bytes = Buffer.from(this.#lines.join(''), 'utf8');
+    this.#lines = [];
+    this.#heldBytes = 0;
+    return bytes;
+  }
+
+  /** Takes as many lines as fit in the file, and replaces a full file first. */
+  #takeForFile(rotated: RotatingLogFile): Buffer {
+    let room = rotated.bytesMax - fstatSync(this.#fd).size;
+    if (Buffer.byteLength(this.#lines[0] ?? '') > room && room < rotated.bytesMax) {
+      const next = rotated.replace();
+      if (next !== undefined) {
+        closeSync(this.#fd);
+        this.#fd = next;
+        room = rotated.bytesMax;
+      }
+    }
+    let count = 0;
+    do room -= Buffer.byteLength(this.#lines[count++] ?? '');
+    while (count < this.#lines.length && count < linesPerWriteMax && Buffer.byteLength(this.#lines[count] ?? '') <= room);
+    const taken = this.#lines.splice(0, count).join('');
+    this.#heldBytes -= taken.length;
+    return Buffer.from(taken, 'utf8');
+  }
+
+  /** @param isRest  the bytes begin in the middle of a line */
+  #send(bytes: Buffer, isRest: boolean): void {
+    this.#writing = true;
+    this.#sizeAfter = fstatSync(this.#fd).size + bytes.length;
+    this.#writeFrom(bytes, 0, isRest);
+  }
+
+  #writeFrom(bytes: Buffer, at: number, isRest: boolean): void {
+    write(this.#fd, bytes, at, bytes.length - at, null, (error, n) => {
+      if (error === null && at + n < bytes.length) {
+        this.#writeFrom(bytes, at + n, isRest);
+        return;
+      }
+      this.#writing = false;
+      if (error !== null) this.#handleWriteFailure(bytes.subarray(at), at === 0 ? isRest : bytes[at - 1] !== lineEnd, error.message);
+      else if (!isRest) this.#took();
+      if (this.#closed) this.#leave();
+      else this.#pump();
+    });
+  }
+
+  /**
+   * Handles a failed write, from `bytes` on. The member must continue, so these lines and all
+   * waiting ones are dropped.
+   */
+  #handleWriteFailure(bytes: Buffer, withinLine: boolean, why: string): void {
+    const cut = withinLine ? bytes.indexOf(lineEnd) + 1 : 0;
+    // Copied, so that the rest of the batch can be freed.
+    if (withinLine) this.#rest = Buffer.from(bytes.subarray(0, cut));
+    const lost = [...bytes.subarray(cut).toString('utf8').split('\n').slice(0, -1), ...this.#lines];
+    this.#lines = [];
+    this.#heldBytes = 0;
+    const told = lost.map(parseDroppedLineCount).filter((count) => count > 0);
+    if (lost.length > told.length) this.#drop(lost.length - told.length, why);
+    // These lines were counted before, but the file still does not mention them.
+    for (const count of told) this.#dropped += count;
+  }
+
+  #took(): void {
+    if (this.#missing === 0 || this.#dropped > 0) return;
+    this.#options.losses?.ended(this.#missing);
+    this.#missing = 0;
+  }
+
+  flush(): void {
+    if (this.#closed) return;
+    // The pending write continues in its own thread while this one waits, for a limited time.
+    const end = Date.now() + flushMs;
+    while (this.#writing && fstatSync(this.#fd).size < this.#sizeAfter && Date.now() < end) sleepBlocking(1);
+    this.#reportLoss();
+    if (this.#lines.length === 0 || this.#reopenIfDeleted() !== undefined) return;
+    const bytes = Buffer.concat([this.#rest ?? Buffer.alloc(0), this.#takeAll()]);
+    this.#rest = undefined;
+    try {
+      writeSync(this.#fd, bytes);
+    } catch {
+      // The process ends, and nobody can be informed.
+    }
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.flush();
+    this.#closed = true;
+    // A pending write still needs the file.
+    if (!this.#writing) this.#leave();
+  }
+
+  #leave(): void {
+    if (this.#options.path !== undefined) closeSync(this.#fd);
+  }
+}
+
+/** Some network file systems count no links, so look at the path, too. */
+function isDeleted(fd: number, path: string): boolean {
+  const { nlink, ino } = fstatSync(fd);
+  if (nlink > 0) return false;
+  try {
+    return statSync(path).ino !== ino;
+  } catch {
+    return true;
+  }
+}
+
+function endsWithinLine(path: string): boolean {
+  let fd: number | undefined;
+  try {
+    const stat = statSync(path);
+    if (!stat.isFile() || stat.size === 0) return false;
+    fd = openSync(path, 'r');
+    const last = Buffer.alloc(1);
+    return readSync(fd, last, 0, 1, stat.size - 1) === 1 && last[0] !== lineEnd;
+  } catch {
+    // The file can be written, but not read.
+    return false;
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
+
+/** Blocks this thread; only for the end of the process. */
+export function sleepBlocking(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}

@@ -1,0 +1,29 @@
+/** Timestamps of log lines, and the line in a log that says how many others are missing. */
+
+const pad = (n: number, width: number): string => String(n).padStart(width, '0');
+
+/** The time as `2006-01-02T15:04:05.000000Z`, or in the local zone with an offset like `+0200`. */
+export function formatLogTimestamp(): string {
+  const now = performance.timeOrigin + performance.now();
+  const wall = Date.now();
+  // The monotonic clock provides the microseconds, unless the wall clock was adjusted since the
+  // start.
+  const ms = Math.abs(now - wall) < 2 ? now : wall;
+  const d = new Date(ms);
+  const micros = pad(Math.floor((ms - Math.floor(ms)) * 1000), 3);
+  const offset = -d.getTimezoneOffset();
+  if (offset === 0) return `${d.toISOString().slice(0, 23)}${micros}Z`;
+  const local = new Date(d.getTime() + offset * 60_000).toISOString().slice(0, 23);
+  const abs = Math.abs(offset);
+  return `${local}${micros}${offset < 0 ? '-' : '+'}${pad(Math.floor(abs / 60), 2)}${pad(abs % 60, 2)}`;
+}
+
+const droppedLinesPrefix = 'dropped log lines: ';
+
+export const formatDroppedLinesNotice = (why: string, dropped: number): string =>
+  `{"level":"warn","ts":"${formatLogTimestamp()}","caller":"host/log/log.ts","msg":${JSON.stringify(droppedLinesPrefix + why)},"dropped":${dropped}}\n`;
+
+/** The number of missing lines that a line reports; 0 for any other line. */
+export function parseDroppedLineCount(line: string): number {
+  return line.includes(`"msg":"${droppedLinesPrefix}`) ? (JSON.parse(line) as { dropped: number }).dropped : 0;
+}

@@ -1,0 +1,73 @@
+/** Node's own figures: delays of the event loop, garbage collection and heap size. */
+import { constants, monitorEventLoopDelay, performance, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { Histogram } from '../base/metrics.ts';
+import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
+import { EventLoopBlockTimes } from '../base/loop-block-times.ts';
+
+/**
+ * Interval at which the event loop's delay is measured, ms: 50 wake-ups a second cost nothing, and
+ * a delay of 20 ms is noticed.
+ */
+const resolutionMs = 20;
+const gcBuckets = [0.001, 0.01, 0.1, 1, 2, 5];
+
+/** Starts the measurements; call it once per process. */
+export function startRuntimeMetrics(): JsRuntimeMetrics {
+  const delay = monitorEventLoopDelay({ resolution: resolutionMs });
+  delay.enable();
+  const gc = { minor: new Histogram(gcBuckets), major: new Histogram(gcBuckets), incremental: new Histogram(gcBuckets) };
+  const turns = new EventLoopBlockTimes();
+  // New objects are allocated in the young generation, which is collected when it is full.
+  const young = (): { size: number; used: number } => {
+    const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
+    return { size: space?.space_size ?? 0, used: space?.space_used_size ?? 0 };
+  };
+  let collected = getHeapStatistics().used_heap_size;
+  let allocated = 0;
+  new PerformanceObserver((list) => {
+    const { size } = young();
+    for (const entry of list.getEntries()) {
+      const kind = (entry as unknown as { detail?: { kind?: number } }).detail?.kind;
+      const into =
+        kind === constants.NODE_PERFORMANCE_GC_MINOR ? gc.minor : kind === constants.NODE_PERFORMANCE_GC_MAJOR ? gc.major : gc.incremental;
+      into.observe(entry.duration / 1000);
+      turns.note('gc', entry.duration);
+      if (into === gc.minor) collected += size;
+    }
+  }).observe({ entryTypes: ['gc'] });
+  let before = performance.eventLoopUtilization();
+  return {
+    version: process.version,
+    gc,
+    turns,
+    /** Delays since the last reading, without the pause caused by the measurement itself. */
+    loopDelay() {
+      const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
+      const count = delay.count;
+      const figures = {
+        count,
+        sum: count === 0 ? 0 : seconds(delay.mean) * count,
+        quantiles: [0.5, 0.9, 0.99, 1].map((q) => [q, count === 0 ? 0 : seconds(delay.percentile(q * 100))] as const),
+      };
+      delay.reset();
+      return figures;
+    },
+    loopUtilization() {
+      const now = performance.eventLoopUtilization();
+      const { utilization } = performance.eventLoopUtilization(now, before);
+      before = now;
+      return utilization;
+    },
+    allocated() {
+      // A collection is reported shortly after it has emptied the young generation.
+      allocated = Math.max(allocated, collected + young().used);
+      return allocated;
+    },
+    heap() {
+      const s = getHeapStatistics();
+      const { external, arrayBuffers } = process.memoryUsage();
+      return { used: s.used_heap_size, total: s.total_heap_size, limit: s.heap_size_limit, external, arrayBuffers };
+    },
+  };
+}

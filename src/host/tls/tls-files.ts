@@ -1,0 +1,441 @@
+/**
+ * Certificates, keys, authorities and revocation lists in files that may change at any time. Each
+ * handshake checks whether they have changed (a `stat` each, some µs) and uses the current ones,
+ * without a restart or closed connections. If new files are unusable, for example because the key
+ * for a certificate is not written yet, the previous ones stay in use. With an unreadable
+ * revocation list, all connections are refused.
+ */
+import { errnoText } from '../../base/text/errno-text.ts';
+import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
+import { type LookupAddress, promises as dns } from 'node:dns';
+import { readFileSync, statSync } from 'node:fs';
+import { isIP, type LookupFunction } from 'node:net';
+import {
+  checkServerIdentity,
+  type ConnectionOptions,
+  createSecureContext,
+  type SecureContext,
+  type SecureContextOptions,
+  type SecureVersion,
+  type TlsOptions,
+  type TLSSocket,
+} from 'node:tls';
+import type { Log } from '../../base/log.ts';
+import {
+  parseSubjectAltNames,
+  opensslErrorToGoText,
+  shouldReverifyByGoRules,
+  hostnameMismatchText,
+  peerCertificateChain,
+  isCertValidForHost,
+  TrustedCertificates,
+  type CertificateUsage,
+} from '../../base/certificate-chain.ts';
+import type { TlsInfo } from '../../base/tls-info.ts';
+import { TlsFilesError } from './tls-files-error.ts';
+import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
+
+/**
+ * A file that changed less than this long ago, ms, is read again next time, since another change
+ * might leave the same timestamp. File systems have a resolution of 4 ms or more.
+ */
+const racyMs = 100;
+/** Largest file with certificates, keys or authorities. A system's complete bundle has 250 KB. */
+const pemBytesMax = 4 * 1024 * 1024;
+/**
+ * Maximum number of certificates of one peer that are examined. OpenSSL verifies chains of up to
+ * 100.
+ */
+const chainMax = 100;
+
+export interface TlsFilesOptions extends TlsInfo {
+  /** OpenSSL's cipher list. */
+  readonly ciphers: string;
+  readonly minVersion: SecureVersion;
+  readonly maxVersion: SecureVersion | undefined;
+  /** Whether the member created its own certificate. As a client, it then accepts any other. */
+  readonly selfSigned: boolean;
+  readonly log: Log;
+}
+
+/** TLS options for a listener. */
+export interface ReloadingListenerTls {
+  readonly options: TlsOptions;
+  readonly refresh: () => SecureContextOptions | undefined;
+  readonly verify: (socket: TLSSocket) => string | undefined | Promise<string | undefined>;
+}
+
+interface LoadedTlsFiles {
+  readonly trusted: TrustedCertificates;
+  readonly server: SecureContextOptions;
+  readonly dial: SecureContextOptions;
+  readonly fingerprint: string;
+  /**
+   * Made from `dial` when first needed. It takes milliseconds, and an absent peer is dialled many
+   * times a second.
+   */
+  dialContext?: SecureContext;
+}
+
+export class TlsFiles {
+  readonly #options: TlsFilesOptions;
+  readonly #watched: readonly string[];
+  readonly #requiresClientCert: boolean;
+  #stamp: string;
+  #material: LoadedTlsFiles;
+  /** The last logged error, so that it is not repeated at each handshake. */
+  #failure = '';
+  #crlStamp = '';
+  #revoked: ReadonlySet<string> = new Set();
+
+  /** Reads the files. @throws TlsFilesError with etcd's message */
+  constructor(options: TlsFilesOptions) {
+    this.#options = options;
+    this.#requiresClientCert = options.clientCertAuth || options.trustedCaFile !== '';
+    const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, allowedCommonNames, allowedHostnames } = options;
+    if (certFile === '' || keyFile === '') {
+      throw new TlsFilesError(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`);
+    }
+    if ((clientCertFile === '') !== (clientKeyFile === '')) {
+      throw new TlsFilesError(
+        `ClientKeyFile and ClientCertFile must both be present or both absent: key: ${clientKeyFile}, cert: ${clientCertFile}]`,
+      );
+    }
+    if (allowedCommonNames.length > 0 && allowedHostnames.length > 0) {
+      throw new TlsFilesError(
+        `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatGoStringList(allowedCommonNames)}, hostnames=${formatGoStringList(allowedHostnames)})`,
+      );
+    }
+    this.#watched = [...new Set([certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile])].filter((f) => f !== '');
+    this.#stamp = statFingerprint(this.#watched);
+    this.#material = this.#read();
+  }
+
+  /**
+   * Options for a listener. With `sanLookup`, a client's certificate must be valid for the client's
+   * address, as etcd requires of peers and on metrics ports.
+   */
+  listenerTls(sanLookup?: LookupFunction): ReloadingListenerTls {
+    let used = this.#current();
+    return {
+      options: { ...used.server, requestCert: this.#requiresClientCert, rejectUnauthorized: false },
+      refresh: () => {
+        const now = this.#current();
+        if (now === used) return undefined;
+        used = now;
+        return now.server;
+      },
+      verify: (socket) => this.#verify(socket, sanLookup),
+    };
+  }
+
+  /** Options for an outgoing connection. Call this for each one, since certificates may change. */
+  dialOptions(): ConnectionOptions {
+    const material = this.#current();
+    return {
+      ...material.dial,
+      secureContext: (material.dialContext ??= createSecureContext(material.dial)),
+      rejectUnauthorized: !this.#options.selfSigned,
+      // Considers only the certificate's alternative names.
+      checkServerIdentity: (host, cert) =>
+        cert.subjectaltname === undefined
+          ? new Error('x509: certificate relies on legacy Common Name field, use SANs instead')
+          : checkServerIdentity(host, cert),
+    };
+  }
+
+  /**
+   * Checks the server after the handshake of an outgoing connection; returns a text to refuse it:
+   * the certificate is revoked, or has none of the allowed names. With `host`, also verifies chain
+   * and name; Node was then told to accept all certificates.
+   */
+  verifyServer(socket: TLSSocket, host?: string): string | undefined {
+    // Read the name first: on the client side, Node returns the certificate only once.
+    const common = commonNameOf(socket);
+    const certificate = socket.getPeerX509Certificate();
+    if (host !== undefined && !socket.authorized && !this.#options.selfSigned) {
+      const named = certificate === undefined || isCertValidForHost(certificate, hostOf(host));
+      const wrong =
+        certificate !== undefined && !named ? hostnameMismatchText(certificate, hostOf(host)) : this.#checkChain(socket, certificate, 'server');
+      if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
+    }
+    if (certificate !== undefined && !this.#hasAllowedName(common, certificate)) return notAllowed;
+    return this.#revocation(certificate);
+  }
+
+  #current(): LoadedTlsFiles {
+    const stamp = statFingerprint(this.#watched);
+    if (stamp === this.#stamp && stamp !== '') return this.#material;
+    this.#stamp = stamp;
+    const { log, certFile, keyFile, trustedCaFile } = this.#options;
+    const paths = { 'cert-file': certFile, 'key-file': keyFile, 'trusted-ca-file': trustedCaFile };
+    try {
+      const next = this.#read(this.#material);
+      if (next !== this.#material) {
+        this.#material = next;
+        log.info('reloaded TLS files', paths);
+      }
+      this.#failure = '';
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== this.#failure) log.warn('failed to reload TLS files; the former ones stay in use', { ...paths, error });
+      this.#failure = message;
+    }
+    return this.#material;
+  }
+
+  /** Returns `former` when the content has not changed. */
+  #read(former?: LoadedTlsFiles): LoadedTlsFiles {
+    const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, ciphers, minVersion, maxVersion } = this.#options;
+    const cert = readPem(certFile);
+    const key = readPem(keyFile);
+    const own = clientCertFile !== '';
+    const clientCert = own ? readPem(clientCertFile) : cert;
+    const clientKey = own ? readPem(clientKeyFile) : key;
+    const trusted = trustedCaFile === '' ? undefined : readCaBundle(trustedCaFile);
+    const ca = trusted?.bytes;
+    const hash = createHash('sha256');
+    for (const part of [cert, key, clientCert, clientKey, ca ?? '']) hash.update(String(part.length)).update(':').update(part);
+    const fingerprint = hash.digest('hex');
+    if (fingerprint === former?.fingerprint) return former;
+    const common: SecureContextOptions & { allowPartialTrustChain: boolean } = {
+      ciphers,
+      minVersion,
+      ...(maxVersion === undefined ? {} : { maxVersion }),
+      ...(ca === undefined ? {} : { ca }),
+      // Trust every certificate of the bundle, even an intermediate one, as Go does.
+      allowPartialTrustChain: true,
+    };
+    const server: SecureContextOptions = {
+      ...common,
+      cert,
+      key,
+      honorCipherOrder: true,
+      // A resumed session would skip the verification, although authorities may have changed or a
+      // certificate may have expired.
+      ...(this.#requiresClientCert ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
+    };
+    const dial: SecureContextOptions = { ...common, cert: clientCert, key: clientKey };
+    checkContext(server, { cert: certFile, key: keyFile });
+    if (own) checkContext(dial, { cert: clientCertFile, key: clientKeyFile });
+    return { server, dial, trusted: new TrustedCertificates(trusted?.authorities ?? []), fingerprint };
+  }
+
+  #verify(socket: TLSSocket, sanLookup: LookupFunction | undefined): string | undefined | Promise<string | undefined> {
+    if (!this.#requiresClientCert) return undefined;
+    const certificate = socket.getPeerX509Certificate();
+    if (certificate === undefined) return "tls: client didn't provide a certificate";
+    const wrong = socket.authorized ? undefined : this.#checkChain(socket, certificate, 'client');
+    if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
+    if (!this.#hasAllowedName(commonNameOf(socket), certificate)) return notAllowed;
+    const revoked = this.#revocation(certificate);
+    if (revoked !== undefined || sanLookup === undefined) return revoked;
+    return sanMismatch(certificate, socket.remoteAddress, sanLookup);
+  }
+
+  /**
+   * Checks again, by Go's rules, a certificate that OpenSSL refused. Returns the reason for a
+   * refusal, or undefined when it is trusted.
+   */
+  #checkChain(socket: TLSSocket, certificate: X509Certificate | undefined, usage: CertificateUsage): string | undefined {
+    if (certificate === undefined) return 'tls: no certificate';
+    if (!shouldReverifyByGoRules(socket.authorizationError)) return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
+    return this.#current().trusted.fault(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
+  }
+
+  #hasAllowedName(common: string, certificate: X509Certificate): boolean {
+    const { allowedCommonNames, allowedHostnames } = this.#options;
+    if (allowedCommonNames.length > 0 && !allowedCommonNames.includes(common)) return false;
+    return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, hostOf(n)));
+  }
+
+  #revocation(certificate: X509Certificate | undefined): string | undefined {
+    const { crlFile } = this.#options;
+    if (crlFile === '' || certificate === undefined) return undefined;
+    try {
+      const stamp = statFingerprint([crlFile]);
+      if (stamp === '' || stamp !== this.#crlStamp) {
+        this.#crlStamp = '';
+        this.#revoked = parseRevokedSerials(readFile(crlFile, crlBytesMax));
+        this.#crlStamp = stamp;
+      }
+    } catch (error) {
+      return (error as Error).message;
+    }
+    let at: X509Certificate | undefined = certificate;
+    for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
+      const serial = normalizeCertSerial(at.serialNumber);
+      if (this.#revoked.has(serial)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
+    }
+    return undefined;
+  }
+}
+
+const notAllowed = 'client certificate authentication failed';
+
+/**
+ * Identity and timestamps of files; empty when one is missing, or so new that a further change
+ * might not show.
+ */
+function statFingerprint(paths: readonly string[]): string {
+  let stamp = '';
+  const fresh = Date.now() - racyMs;
+  for (const path of paths) {
+    const s = statSync(path, { throwIfNoEntry: false });
+    if (s === undefined || s.ctimeMs > fresh) return '';
+    stamp += `${s.dev}:${s.ino}:${s.size}:${s.mtimeMs}:${s.ctimeMs} `;
+  }
+  return stamp;
+}
+
+/** @throws TlsFilesError with Go's message */
+function readFile(path: string, bytesMax: number): Buffer {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw new TlsFilesError(`open ${path}: ${errnoText(code) ?? code}`);
+  }
+  if (bytes.length > bytesMax) throw new TlsFilesError(`${path}: larger than ${bytesMax} bytes`);
+  return bytes;
+}
+
+function readPem(path: string): Buffer {
+  return readFile(path, pemBytesMax);
+}
+
+/**
+ * Reads a bundle of authorities and checks each one: OpenSSL would silently skip unreadable ones.
+ */
+function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
+  const bytes = readPem(path);
+  const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
+  if (blocks.length === 0) throw new TlsFilesError(`${path}: no certificate of an authority in it`);
+  const authorities = blocks.map((block) => {
+    try {
+      const authority = new X509Certificate(block);
+      void authority.serialNumber;
+      return authority;
+    } catch (error) {
+      throw new TlsFilesError(`${path}: x509: malformed certificate: ${(error as Error).message}`);
+    }
+  });
+  return { bytes, authorities };
+}
+
+/** Checks whether OpenSSL accepts the files. The error names the file with the problem. */
+function checkContext(options: SecureContextOptions, paths: { readonly cert: string; readonly key: string }): void {
+  const fault = checkCertificatePem(String(options.cert), paths.cert) ?? checkKeyPem(String(options.key), paths.key);
+  if (fault !== undefined) throw new TlsFilesError(`tls: ${fault}`);
+  try {
+    createSecureContext(options);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'ERR_OSSL_X509_KEY_VALUES_MISMATCH') throw new TlsFilesError('tls: private key does not match public key');
+    if (code === 'ERR_OSSL_X509_KEY_TYPE_MISMATCH') throw new TlsFilesError('tls: private key type does not match public key type');
+    throw new TlsFilesError(`tls: ${message} (${paths.cert}, ${paths.key})`);
+  }
+}
+
+const certificateBlock = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/;
+const keyBlock = /-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----/;
+
+function checkCertificatePem(pem: string, path: string): string | undefined {
+  if (certificateBlock.test(pem)) return undefined;
+  return keyBlock.test(pem)
+    ? `failed to find certificate PEM data in ${path}, but did find a private key; PEM inputs may have been switched`
+    : `failed to find any PEM data of a certificate in ${path}${describeEmptyPem(pem)}`;
+}
+
+function checkKeyPem(pem: string, path: string): string | undefined {
+  if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
+    const remedy = `openssl pkey -in ${path} -out plain.key; chmod 600 plain.key`;
+    return `failed to parse private key: ${path} is encrypted, and a member cannot ask for its passphrase (${remedy})`;
+  }
+  if (!keyBlock.test(pem)) {
+    return certificateBlock.test(pem)
+      ? `found a certificate rather than a key in ${path}; PEM inputs may have been switched`
+      : `failed to find any PEM data of a private key in ${path}${describeEmptyPem(pem)}`;
+  }
+  try {
+    createPrivateKey(pem);
+    return undefined;
+  } catch (error) {
+    return `failed to parse private key: ${path} is damaged (${(error as Error).message})`;
+  }
+}
+
+function describeEmptyPem(pem: string): string {
+  return pem.trim() === '' ? ': the file is empty' : '';
+}
+
+/** The common name; if there are several, the last one, as in Go. */
+function commonNameOf(socket: TLSSocket): string {
+  const name: unknown = socket.getPeerCertificate().subject?.CN;
+  const last: unknown = Array.isArray(name) ? name.at(-1) : name;
+  return typeof last === 'string' ? last : '';
+}
+
+function hostOf(name: string): { readonly name: string; readonly isAddress: boolean } {
+  return { name, isAddress: isIP(name) !== 0 };
+}
+
+/** etcd's check that a client's certificate is valid for the address of its connection. */
+async function sanMismatch(certificate: X509Certificate, remote: string | undefined, lookup: LookupFunction): Promise<string | undefined> {
+  const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
+  if (addresses.length === 0 && hosts.length === 0) return undefined;
+  if (remote === undefined) return 'tls: a certificate with names needs an address to compare them with';
+  const address = remote.replace(/^::ffff:(?=\d+\.)/, '');
+  if (addresses.length > 0) {
+    if (certificate.checkIP(address) !== undefined) return undefined;
+    if (hosts.length === 0) return `x509: certificate is valid for ${addresses.join(', ')}, not ${address}`;
+  }
+  const plain = hosts.filter((h) => !h.startsWith('*.'));
+  const suffixes = hosts.filter((h) => h.startsWith('*.')).map((h) => h.slice(1));
+  const allowed = (name: string): boolean => plain.includes(name) || suffixes.some((s) => name.endsWith(s));
+  // Search the hosts file here first: c-ares omits the first name of each line, which often is the
+  // only one.
+  if (findNamesInHostsFile(readHostsFile(), address).some(allowed)) return undefined;
+  let failure = '';
+  try {
+    for (const found of await dns.reverse(address)) if (allowed(found.replace(/\.$/, ''))) return undefined;
+  } catch (error) {
+    failure = (error as Error).message;
+  }
+  for (const host of plain) {
+    const answer = await new Promise<readonly LookupAddress[] | Error>((resolve) =>
+      lookup(host, { all: true }, (error, found) => resolve(error ?? (found as LookupAddress[]))),
+    );
+    if (answer instanceof Error) failure = answer.message;
+    else if (answer.some((a) => a.address === address)) return undefined;
+  }
+  const shown = hosts.map((h) => JSON.stringify(h)).join(' ');
+  return `tls: ${JSON.stringify(address)} does not match any of DNSNames [${shown}]${failure === '' ? '' : ` (${failure})`}`;
+}
+
+function readHostsFile(): string {
+  try {
+    return readFileSync('/etc/hosts', 'latin1');
+  } catch {
+    return '';
+  }
+}
+
+/** All names of an address in a hosts file, in whatever notation the address is written there. */
+export function findNamesInHostsFile(text: string, address: string): readonly string[] {
+  const wanted = normalizeAddress(address);
+  return text.split('\n').flatMap((line) => {
+    const [at = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/);
+    return isIP(at) !== 0 && normalizeAddress(at) === wanted ? names.map((n) => n.replace(/\.$/, '')) : [];
+  });
+}
+
+function normalizeAddress(address: string): string {
+  return isIP(address) === 6 && !address.includes('%') ? new URL(`http://[${address}]`).hostname : address;
+}
+
+/** Formats a list like Go: `["a" "b"]`. */
+function formatGoStringList(names: readonly string[]): string {
+  return `[${names.map((name) => JSON.stringify(name)).join(' ')}]`;
+}

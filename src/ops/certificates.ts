@@ -1,0 +1,587 @@
+/**
+ * Creates a small certificate authority, issues certificates, and finds problems in existing ones.
+ * They work with tsetcd and etcd, by Go's rules: host names must be alternative names, and
+ * authorities must be marked as such. Loaded only by `cert`.
+ *
+ * Files are PEM: `ca.crt` and `ca.key` for the authority, `NAME.crt` and `NAME.key` for issued
+ * certificates. Keys have mode 0600, in a folder with 0700.
+ */
+import { errnoText } from '../base/text/errno-text.ts';
+import { createPrivateKey, sign, X509Certificate, type KeyObject } from 'node:crypto';
+import { mkdirSync, readFileSync, statSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { join } from 'node:path';
+import { generate } from 'selfsigned';
+import { TrustedCertificates } from '../base/certificate-chain.ts';
+import { parseDerChildren, parseDerValue, type DerValue } from '../base/der.ts';
+import { writeFileAtomically } from '../host/disk/atomic-write.ts';
+
+const dayMs = 24 * 3_600_000;
+/**
+ * Certificates are valid from this long ago, ms, since the clocks of other machines may be behind.
+ */
+const backdateMs = 5 * 60_000;
+/** Remaining days below which a certificate causes a warning. */
+const expiryWarningDays = 30;
+/** Largest file that is read, in bytes. A system's complete bundle of authorities has 250 KB. */
+const pemBytesMax = 4 * 1024 * 1024;
+const rsaBitsMin = 2048;
+
+export const caFileNames = { cert: 'ca.crt', key: 'ca.key' } as const;
+
+/**
+ * `member`: server and client, since members are both to each other; `client`: for a user;
+ * `server`: only a server.
+ */
+export type CertificatePurpose = 'member' | 'client' | 'server';
+
+/** An error for the user; `hint` says what to try. */
+export class CertificateError extends Error {
+  readonly hint: string | undefined;
+
+  constructor(message: string, hint?: string, options?: ErrorOptions) {
+    super(message, options);
+    this.name = 'CertificateError';
+    this.hint = hint;
+  }
+}
+
+export interface IssuedCertificate {
+  readonly certFile: string;
+  readonly keyFile: string;
+  readonly notAfter: Date;
+}
+
+/**
+ * Creates the authority's certificate and key in `dir`.
+ * @throws CertificateError when they exist and `force` is not set
+ */
+export async function createCa(
+  dir: string,
+  options: { readonly name: string; readonly days: number; readonly nowMs: number; readonly force: boolean },
+): Promise<IssuedCertificate> {
+  checkName(options.name);
+  const files = { certFile: join(dir, caFileNames.cert), keyFile: join(dir, caFileNames.key) };
+  refuseExisting([files.certFile, files.keyFile], options.force);
+  makeDir(dir);
+  const span = validityPeriod(options);
+  const made = await generate([{ name: 'commonName', value: options.name }], {
+    ...keyOptions('ec'),
+    ...span,
+    extensions: [
+      // It may sign certificates of members and users, but no other authority.
+      { name: 'basicConstraints', cA: true, pathLenConstraint: 0, critical: true },
+      { name: 'keyUsage', keyCertSign: true, cRLSign: true, critical: true },
+    ],
+  });
+  writePemFile(files.keyFile, made.private, 0o600);
+  writePemFile(files.certFile, made.cert, 0o644);
+  return { ...files, notAfter: span.notAfterDate };
+}
+
+/**
+ * Issues a certificate with a new key.
+ * @param options.hosts  the names and addresses it is valid for; a member or server needs at least
+ * one
+ * @throws CertificateError
+ */
+export async function issueCertificate(
+  dir: string,
+  options: {
+    readonly name: string;
+    readonly purpose: CertificatePurpose;
+    readonly commonName: string;
+    readonly hosts: readonly string[];
+    readonly days: number;
+    readonly nowMs: number;
+    readonly force: boolean;
+  },
+): Promise<IssuedCertificate> {
+  const { name, purpose, commonName, hosts } = options;
+  if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]{0,127}$/.test(name) || name === 'ca')
+    throw new CertificateError(
+      `the name ${JSON.stringify(name)} cannot be a file's`,
+      'use letters, digits and . _ @ -; the common name may differ: --cn',
+    );
+  checkName(commonName);
+  for (const h of hosts) checkHost(h);
+  if (purpose !== 'client' && hosts.length === 0)
+    throw new CertificateError(
+      'a certificate that is served with needs the names it is reached by',
+      'give --host NAME or --host ADDRESS, as often as needed',
+    );
+  const ca = readCa(dir);
+  const caEnd = Date.parse(ca.certificate.validTo);
+  if (caEnd <= options.nowMs) throw new CertificateError(`the authority in ${dir} has expired`, 'make a new one: cert init --force');
+  const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
+  refuseExisting([files.certFile, files.keyFile], options.force);
+  // A certificate must not outlive its authority.
+  const asked = validityPeriod(options);
+  const span = { ...asked, notAfterDate: new Date(Math.min(asked.notAfterDate.getTime(), caEnd)) };
+  const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
+  const made = await generate([{ name: 'commonName', value: commonName }], {
+    ...keyOptions(kind),
+    ...span,
+    ca: { cert: ca.certPem, key: ca.keyPem },
+    extensions: [
+      { name: 'basicConstraints', cA: false, critical: true },
+      { name: 'keyUsage', digitalSignature: true, ...(kind === 'rsa' ? { keyEncipherment: true } : {}), critical: true },
+      { name: 'extKeyUsage', serverAuth: purpose !== 'client', clientAuth: purpose !== 'server' },
+      ...(hosts.length === 0
+        ? []
+        : [
+            {
+              name: 'subjectAltName' as const,
+              altNames: [...new Set(hosts)].map((h) => (isIP(h) === 0 ? { type: 2 as const, value: h } : { type: 7 as const, ip: h })),
+            },
+          ]),
+    ],
+  });
+  const issued = resignWithExactCaName(made.cert, ca.certificate, ca.key);
+  const leaf = new X509Certificate(issued);
+  if (!leaf.checkIssued(ca.certificate) || !leaf.verify(ca.certificate.publicKey))
+    throw new CertificateError(`the authority in ${dir} cannot sign: its key and certificate do not go together`);
+  writePemFile(files.keyFile, made.private, 0o600);
+  writePemFile(files.certFile, issued, 0o644);
+  return { ...files, notAfter: span.notAfterDate };
+}
+
+/**
+ * Signs the certificate again with the authority's name copied byte by byte. Go compares these
+ * bytes, and there are several encodings for text: openssl writes UTF-8 where this library writes
+ * printable strings.
+ */
+function resignWithExactCaName(pem: string, authority: X509Certificate, key: KeyObject): string {
+  const der = new X509Certificate(pem).raw;
+  const parts = (bytes: Buffer, of = parseDerValue(bytes, 0, bytes.length)): DerValue[] => (of && parseDerChildren(bytes, of)) ?? [];
+  const cut = (bytes: Buffer, value: DerValue | undefined): Buffer => bytes.subarray(value?.start, value?.to);
+  // The fields are: version, serial number, algorithm, issuer, validity, subject.
+  const [body, algorithm] = parts(der);
+  const fields = parts(der, body);
+  const own = parts(authority.raw, parts(authority.raw)[0]);
+  const name = cut(authority.raw, own[own[0]?.tag === 0xa0 ? 5 : 4]);
+  const signed = encodeDer(0x30, ...fields.map((f, i) => (i === 3 ? name : cut(der, f))));
+  return encodePem(encodeDer(0x30, signed, cut(der, algorithm), encodeDer(0x03, Buffer.from([0]), sign('sha256', signed, key))));
+}
+
+function encodeDer(tag: number, ...content: readonly Buffer[]): Buffer {
+  const length = content.reduce((sum, c) => sum + c.length, 0);
+  const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
+  return Buffer.concat([Buffer.from([tag, ...size]), ...content]);
+}
+
+function encodePem(der: Buffer): string {
+  const lines = der.toString('base64').match(/.{1,64}/g) ?? [];
+  return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
+}
+
+function keyOptions(kind: 'ec' | 'rsa') {
+  return { keyType: kind, algorithm: 'sha256', ...(kind === 'ec' ? { curve: 'P-256' as const } : { keySize: 3072 }) };
+}
+
+function validityPeriod(o: { readonly days: number; readonly nowMs: number }): { notBeforeDate: Date; notAfterDate: Date } {
+  if (!(o.days >= 1 && o.days <= 36_500)) throw new CertificateError(`--days ${o.days} is not between 1 and 36500`);
+  return { notBeforeDate: new Date(o.nowMs - backdateMs), notAfterDate: new Date(o.nowMs + o.days * dayMs) };
+}
+
+/** Refuses characters that would end the common name and begin another part of the subject. */
+function checkName(name: string): void {
+  if (!/^[\p{L}\p{N}][\p{L}\p{N} ._@:/-]{0,62}$/u.test(name) || name.endsWith(' '))
+    throw new CertificateError(`${JSON.stringify(name)} cannot be a common name`, 'use up to 63 letters, digits, blanks and . _ @ : / -');
+}
+
+function checkHost(host: string): void {
+  if (isIP(host) === 0 && !/^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_][A-Za-z0-9_-]{0,62})*$/.test(host))
+    throw new CertificateError(
+      `${JSON.stringify(host)} is neither a name nor an address`,
+      'give it without scheme and port: --host db1.example.net',
+    );
+}
+
+function refuseExisting(files: readonly string[], force: boolean): void {
+  if (force) return;
+  const existing = files.find((f) => statSync(f, { throwIfNoEntry: false }) !== undefined);
+  if (existing !== undefined) throw new CertificateError(`${existing} is there already`, 'with --force it is replaced');
+}
+
+function makeDir(dir: string): void {
+  try {
+    mkdirSync(dir, { recursive: true, mode: 0o700 });
+  } catch (error) {
+    throw fileError(dir, error);
+  }
+}
+
+function writePemFile(path: string, text: string, mode: number): void {
+  try {
+    writeFileAtomically(path, text, mode);
+  } catch (error) {
+    throw fileError(path, error);
+  }
+}
+
+function readCa(dir: string): { certPem: string; keyPem: string; certificate: X509Certificate; key: KeyObject } {
+  const certFile = join(dir, caFileNames.cert);
+  if (statSync(certFile, { throwIfNoEntry: false }) === undefined)
+    throw new CertificateError(`there is no authority in ${dir}`, `make one first: cert init --dir ${dir}`);
+  const certPem = readText(certFile);
+  const keyPem = readText(join(dir, caFileNames.key));
+  try {
+    return { certPem, keyPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
+  } catch (error) {
+    throw new CertificateError(`the authority in ${dir} cannot be read: ${(error as Error).message}`);
+  }
+}
+
+function readText(path: string): string {
+  try {
+    const bytes = readFileSync(path);
+    if (bytes.length > pemBytesMax) throw new CertificateError(`${path} is larger than ${pemBytesMax} bytes`);
+    return bytes.toString('latin1');
+  } catch (error) {
+    throw error instanceof CertificateError ? error : fileError(path, error);
+  }
+}
+
+function fileError(path: string, error: unknown): CertificateError {
+  const { code } = error as NodeJS.ErrnoException;
+  return new CertificateError(`${path}: ${errnoText(code) ?? (error as Error).message}`, undefined, { cause: error });
+}
+
+// ---- checks of existing files
+
+export interface CertificateFinding {
+  /** `error`: the member or client cannot work; `warning`: it soon may not. */
+  readonly level: 'ok' | 'warning' | 'error';
+  readonly about: 'file' | 'key' | 'permissions' | 'validity' | 'chain' | 'usage' | 'names' | 'common name' | 'strength';
+  readonly text: string;
+  /** What to do about it. */
+  readonly advice: string;
+}
+
+export interface CertificateReport {
+  readonly findings: readonly CertificateFinding[];
+  /** Undefined when no certificate could be read. */
+  readonly certificate:
+    | {
+        readonly subject: string;
+        readonly issuer: string;
+        readonly commonName: string;
+        readonly names: readonly string[];
+        readonly usages: readonly string[];
+        readonly notBefore: Date;
+        readonly notAfter: Date;
+        readonly serial: string;
+      }
+    | undefined;
+}
+
+export interface CertificateCheckOptions {
+  readonly certFile: string;
+  /** Undefined: do not check a key. */
+  readonly keyFile: string | undefined;
+  readonly caFile: string | undefined;
+  readonly purpose: CertificatePurpose;
+  /** The names and addresses at which it will be reached. */
+  readonly hosts: readonly string[];
+  /** The expected common name (`--peer-cert-allowed-cn`, or the user). */
+  readonly commonName: string | undefined;
+  readonly nowMs: number;
+}
+
+const usageOids: Readonly<Record<string, string>> = {
+  '1.3.6.1.5.5.7.3.1': 'serverAuth',
+  '1.3.6.1.5.5.7.3.2': 'clientAuth',
+  '2.5.29.37.0': 'anyExtendedKeyUsage',
+};
+/** Signature algorithms that Go refuses, as DER identifiers. */
+const weakSignatures: readonly (readonly [string, string])[] = [
+  ['MD5', '06092a864886f70d010104'],
+  ['SHA-1', '06092a864886f70d010105'],
+  ['SHA-1', '06072a8648ce3d0401'],
+];
+
+/**
+ * Checks everything, and returns the findings in the order of a handshake. Never throws because of
+ * a file's content.
+ */
+export function inspectCertificate(o: CertificateCheckOptions): CertificateReport {
+  const findings: CertificateFinding[] = [];
+  const add = (level: CertificateFinding['level'], about: CertificateFinding['about'], text: string, advice = ''): void =>
+    void findings.push({ level, about, text, advice });
+  const read = (path: string): string | undefined => {
+    try {
+      return readText(path);
+    } catch (error) {
+      add('error', 'file', (error as Error).message, 'is the path right, and may the user that runs the member read it?');
+      return undefined;
+    }
+  };
+  const pem = read(o.certFile);
+  const blocks = pem === undefined ? [] : splitPemCertificates(pem);
+  if (pem !== undefined && blocks.length === 0) {
+    const key = /-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem);
+    add(
+      'error',
+      'file',
+      `${o.certFile} holds no certificate${key ? ', but a key' : ''}`,
+      key ? 'certificate and key have changed places' : 'it must be PEM; for DER: openssl x509 -inform der -in FILE',
+    );
+  }
+  const chain: X509Certificate[] = [];
+  for (const block of blocks) {
+    try {
+      chain.push(parseCertificate(block));
+    } catch (error) {
+      add('error', 'file', `${o.certFile}: a certificate cannot be read: ${(error as Error).message}`);
+    }
+  }
+  const leaf = chain[0];
+  if (o.keyFile !== undefined) examineKey(o.keyFile, leaf, read, add);
+  if (leaf === undefined) return { findings, certificate: undefined };
+
+  examineValidity(leaf, 'the certificate', o.nowMs, add);
+  if (o.caFile !== undefined) examineChain(chain, o.caFile, o, read, add);
+  const usages = leaf.keyUsage?.map((oid) => usageOids[oid] ?? oid) ?? [];
+  examineUsage(leaf, usages, o.purpose, add);
+  const names = parseAltNames(leaf.subjectAltName);
+  examineNames(leaf, names, o, add);
+  const commonName = parseCommonName(leaf.subject);
+  if (o.commonName !== undefined && o.commonName !== commonName)
+    add(
+      'error',
+      'common name',
+      `the common name is ${JSON.stringify(commonName)}, not ${JSON.stringify(o.commonName)}`,
+      'issue one with --cn, or change what is allowed',
+    );
+  else if (o.purpose === 'client' && commonName === '')
+    add(
+      'warning',
+      'common name',
+      'there is no common name: with --client-cert-auth nobody is recognized by it',
+      'issue one with --cn USER',
+    );
+  else if (commonName !== '') add('ok', 'common name', o.purpose === 'client' ? `the user is ${commonName}` : commonName);
+  examineStrength(leaf, add);
+  return {
+    findings,
+    certificate: {
+      subject: oneLine(leaf.subject),
+      issuer: oneLine(leaf.issuer),
+      commonName,
+      names,
+      usages,
+      notBefore: new Date(leaf.validFrom),
+      notAfter: new Date(leaf.validTo),
+      serial: leaf.serialNumber,
+    },
+  };
+}
+
+type AddFinding = (level: CertificateFinding['level'], about: CertificateFinding['about'], text: string, advice?: string) => void;
+
+function examineKey(file: string, leaf: X509Certificate | undefined, read: (path: string) => string | undefined, add: AddFinding): void {
+  const pem = read(file);
+  if (pem === undefined) return;
+  if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
+    add(
+      'error',
+      'key',
+      `${file} is encrypted: neither etcd nor tsetcd can ask for its password`,
+      `openssl pkey -in ${file} -out plain.key; chmod 600 plain.key`,
+    );
+    return;
+  }
+  let key: KeyObject;
+  try {
+    key = createPrivateKey(pem);
+  } catch {
+    add(
+      'error',
+      'key',
+      `${file} holds no private key in PEM`,
+      splitPemCertificates(pem).length > 0 ? 'certificate and key have changed places' : '',
+    );
+    return;
+  }
+  if (leaf !== undefined) {
+    if (leaf.checkPrivateKey(key)) add('ok', 'key', 'the key goes with the certificate');
+    else add('error', 'key', 'the key is not the one of the certificate', 'take the pair that was made together, or issue anew');
+  }
+  const mode = statSync(file).mode & 0o777;
+  if ((mode & 0o077) !== 0)
+    add('warning', 'permissions', `${file} can be read or written by others (${mode.toString(8).padStart(4, '0')})`, `chmod 600 ${file}`);
+  else add('ok', 'permissions', `${file} is its owner's alone`);
+}
+
+function examineValidity(c: X509Certificate, what: string, nowMs: number, add: AddFinding): void {
+  const from = Date.parse(c.validFrom);
+  const to = Date.parse(c.validTo);
+  const days = Math.floor((to - nowMs) / dayMs);
+  if (Number.isNaN(from) || Number.isNaN(to)) add('error', 'validity', `the times of ${what} cannot be read`, 'issue anew');
+  else if (from > nowMs) add('error', 'validity', `${what} is not valid before ${formatDate(from)}`, 'is the clock of this machine right?');
+  else if (to <= nowMs)
+    add(
+      'error',
+      'validity',
+      `${what} has expired on ${formatDate(to)}`,
+      'issue a new one and put it in place: members take it up without a restart',
+    );
+  else if (days < expiryWarningDays)
+    add('warning', 'validity', `${what} expires in ${days} days, on ${formatDate(to)}`, 'issue a new one and put it in place');
+  else add('ok', 'validity', `${what} is valid until ${formatDate(to)} (${days} days)`);
+}
+
+function examineChain(
+  chain: readonly X509Certificate[],
+  file: string,
+  { nowMs, purpose }: Pick<CertificateCheckOptions, 'nowMs' | 'purpose'>,
+  read: (path: string) => string | undefined,
+  add: AddFinding,
+): void {
+  const pem = read(file);
+  if (pem === undefined) return;
+  const authorities: X509Certificate[] = [];
+  for (const block of splitPemCertificates(pem)) {
+    try {
+      authorities.push(parseCertificate(block));
+    } catch (error) {
+      add('error', 'chain', `${file}: an authority cannot be read: ${(error as Error).message}`);
+    }
+  }
+  if (authorities.length === 0) {
+    add('error', 'chain', `${file} holds no certificate of an authority`, 'it must be PEM');
+    return;
+  }
+  const leaf = chain[0] as X509Certificate;
+  if (authorities.some((a) => a.raw.equals(leaf.raw))) {
+    add('ok', 'chain', `${file} holds the certificate itself`);
+    return;
+  }
+  // Follow the chain upwards from the certificate. Further certificates in its file may connect it
+  // to an authority.
+  let at = leaf;
+  for (let steps = 0; steps <= chain.length; steps++) {
+    const trusted = authorities.find((a) => isSignerOf(a, at));
+    if (trusted !== undefined) {
+      if (!trusted.ca)
+        add('error', 'chain', `${oneLine(trusted.subject)} in ${file} is no authority: it may not sign`, 'make one: cert init');
+      else if (!(Date.parse(trusted.validTo) > nowMs && Date.parse(trusted.validFrom) <= nowMs))
+        examineValidity(trusted, `the authority ${oneLine(trusted.subject)}`, nowMs, add);
+      else examineAsMember(chain, authorities, trusted, { nowMs, purpose }, add);
+      return;
+    }
+    const between = chain.find((c) => c !== at && isSignerOf(c, at));
+    if (between === undefined) break;
+    if (!between.ca) add('error', 'chain', `${oneLine(between.subject)} is no authority: it may not sign`);
+    at = between;
+  }
+  const sameName = authorities.some((a) => a.subject === at.issuer);
+  add(
+    'error',
+    'chain',
+    sameName
+      ? `an authority of that name is in ${file}, but another key signed`
+      : `no authority in ${file} has signed it; the issuer is ${oneLine(at.issuer)}`,
+    sameName
+      ? 'the authority was made anew since: issue anew, or trust both'
+      : 'give the authority that issued it, with intermediate ones in the certificate file',
+  );
+}
+
+/** The chain is complete; now check it by the rules of members and their clients. */
+function examineAsMember(
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+  top: X509Certificate,
+  { nowMs, purpose }: Pick<CertificateCheckOptions, 'nowMs' | 'purpose'>,
+  add: AddFinding,
+): void {
+  const leaf = chain[0] as X509Certificate;
+  const usage = purpose === 'client' ? 'client' : 'server';
+  const fault = new TrustedCertificates(authorities).fault(leaf, chain.slice(1), { usage, nowMs });
+  // Validity and usage of the certificate itself are reported separately.
+  if (fault === undefined || /expired|key usage/.test(fault)) add('ok', 'chain', `signed by ${oneLine(top.subject)}`);
+  else if (fault.endsWith('unknown authority'))
+    add('warning', 'chain', `the issuer's name is not written as ${oneLine(top.subject)} writes it: etcd does not find it`, 'issue anew');
+  else add('error', 'chain', fault, 'issue one with: cert issue');
+}
+
+function isSignerOf(authority: X509Certificate, of: X509Certificate): boolean {
+  try {
+    return authority.subject === of.issuer && of.verify(authority.publicKey);
+  } catch {
+    return false;
+  }
+}
+
+function examineUsage(leaf: X509Certificate, usages: readonly string[], purpose: CertificatePurpose, add: AddFinding): void {
+  if (leaf.ca) add('warning', 'usage', 'the certificate is an authority itself', 'serve with one that it has issued: cert issue');
+  // Without this extension, every use is allowed.
+  if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
+    add('ok', 'usage', 'any');
+    return;
+  }
+  const needs = purpose === 'client' ? ['clientAuth'] : purpose === 'server' ? ['serverAuth'] : ['serverAuth', 'clientAuth'];
+  const missing = needs.filter((n) => !usages.includes(n));
+  if (missing.length === 0) add('ok', 'usage', usages.join(', '));
+  else {
+    const why = purpose === 'member' && missing.includes('clientAuth') ? ': members are clients of each other' : '';
+    add('error', 'usage', `the extended key usage lacks ${missing.join(' and ')}${why}`, `issue one with cert issue --for ${purpose}`);
+  }
+}
+
+function examineNames(leaf: X509Certificate, names: readonly string[], o: CertificateCheckOptions, add: AddFinding): void {
+  if (names.length === 0 && o.purpose !== 'client') {
+    add('error', 'names', 'there are no alternative names, and a common name is no host name', 'issue one with --host');
+    return;
+  }
+  const missing = o.hosts.filter((h) => (isIP(h) === 0 ? leaf.checkHost(h, { subject: 'never' }) : leaf.checkIP(h)) === undefined);
+  for (const h of missing)
+    add('error', 'names', `it does not stand for ${h}, only for ${names.join(', ') || 'nothing'}`, `issue one with --host ${h}`);
+  if (missing.length === 0 && names.length > 0) add('ok', 'names', names.join(', '));
+}
+
+function examineStrength(leaf: X509Certificate, add: AddFinding): void {
+  const { asymmetricKeyType: kind, asymmetricKeyDetails: details } = leaf.publicKey;
+  if (kind === 'rsa' && (details?.modulusLength ?? 0) < rsaBitsMin)
+    add('error', 'strength', `an RSA key of ${details?.modulusLength} bits is too short`, `${rsaBitsMin} or more, or an elliptic curve`);
+  const raw = leaf.raw.toString('hex');
+  const weak = weakSignatures.find(([, der]) => raw.includes(der));
+  if (weak !== undefined && leaf.issuer !== leaf.subject)
+    add('error', 'strength', `it is signed with ${weak[0]}, which etcd and tsetcd do not accept`, 'issue anew');
+}
+
+/** Parses a certificate completely. @throws Error */
+function parseCertificate(block: string): X509Certificate {
+  const c = new X509Certificate(block);
+  // OpenSSL parses these parts only when they are read.
+  void c.publicKey.asymmetricKeyDetails;
+  void c.subjectAltName;
+  void c.keyUsage;
+  return c;
+}
+
+function splitPemCertificates(pem: string): string[] {
+  return pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
+}
+
+function parseAltNames(text: string | undefined): string[] {
+  return (text ?? '').split(', ').flatMap((n) => {
+    const m = /^(?:DNS|IP Address):(.*)$/.exec(n);
+    return m === null ? [] : [m[1] ?? ''];
+  });
+}
+
+/** The common name; if there are several, the last one, as members do. */
+function parseCommonName(subject: string): string {
+  return [...subject.matchAll(/^CN=(.*)$/gm)].at(-1)?.[1] ?? '';
+}
+
+function oneLine(name: string): string {
+  return name.replace(/\n/g, ', ');
+}
+
+function formatDate(ms: number): string {
+  return new Date(ms).toISOString().slice(0, 10);
+}

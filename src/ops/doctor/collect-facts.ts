@@ -1,0 +1,312 @@
+/**
+ * Collects the facts for `doctor`. Asks all endpoints and members at the same time, so that absent
+ * ones delay it only once.
+ */
+import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+import {
+  type AlarmMember,
+  AlarmRequest_AlarmAction as AlarmAction,
+  type AlarmResponse,
+  AlarmType,
+  type AuthStatusResponse,
+  type Member,
+} from '../../api/gen/etcdserverpb.ts';
+import { Auth, Maintenance, type MethodDef } from '../../api/gen/methods.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import { Code, RpcError } from '../../api/status.ts';
+import { Client } from '../../client/client.ts';
+import { raftLagWarningEntries } from '../../client/health/cluster-health.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { type PeerPortProbe, probePeerPort } from '../../client/health/peer-port-probe.ts';
+import { isGrpcProxyMemberList, type ClusterMemberList, refetchMembersIfPartitioned, fetchMemberList, attachLeaderMemberLists } from '../../client/health/member-list.ts';
+import { parseEndpoint } from '../../client/options.ts';
+import { didEndpointRespond } from '../../client/health/observation.ts';
+import { loginToAnyMember } from '../../client/shared-login.ts';
+import { formatRpcError } from '../../commands/cli/rpc-failure.ts';
+import { urlHostname } from '../../client/health/hosts.ts';
+import { canonicalEndpointAddress, isHostResolvable, isProbeUnanswered as isHung, type ProbeOptions, certValidityPeriod, type EndpointProbe, probeEndpoint } from '../../client/health/endpoint-probe.ts';
+import type { MemberDataHash, DoctorFacts } from './facts.ts';
+import { diskLatencyThresholds } from './metric-rules.ts';
+import { measureMemberLatencies } from './latency.ts';
+import type { DoctorConnectionArgs } from '../../commands/cluster/remedy-command.ts';
+
+/** Maximum number of endpoints that are visited; a longer list is a mistake. */
+const endpointsMax = 64;
+/** How often an endpoint is visited again that accepts connections without answering. */
+const probeRetriesMax = 2;
+/**
+ * Largest database whose hash is computed without `--deep`, in bytes. More would noticeably load
+ * the members.
+ */
+const hashedBytesMax = 64 * 1024 * 1024;
+/** Timeout for the hash of a large database, ms. */
+const deepHashTimeoutMs = 600_000;
+
+export interface CollectFactsOptions extends ProbeOptions {
+  readonly deep: boolean;
+  readonly called?: DoctorConnectionArgs | undefined;
+}
+
+export async function collectFacts(options: CollectFactsOptions): Promise<DoctorFacts> {
+  const unseen: string[] = [];
+  const { username, password } = options.client;
+  const login = await loginToAnyMember(options.client, options.lookMs);
+  const looking = { ...options, client: login.client };
+  const cluster = new Client({ ...looking.client, connectTimeoutMs: options.lookMs, failFast: true });
+  // Without a token, members would only say that no user was given.
+  const whyRefused = (text: string): string => (login.unanswered !== true ? text : 'the login got no answer, which takes a majority');
+  let isUnanswered = false;
+  const answered = async <Res>(answer: Promise<Res>, what?: string): Promise<Res | undefined> => {
+    try {
+      return await answer;
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      isUnanswered ||= error.code === Code.DeadlineExceeded;
+      // Unreachable members are already reported for their endpoints.
+      if (what !== undefined && isAuthError(error)) unseen.push(`${what}: ${whyRefused(formatRpcError(error))}`);
+      return undefined;
+    }
+  };
+  const ask = <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, what?: string): Promise<Res | undefined> =>
+    answered(cluster.call(method, request, { timeoutMs: options.lookMs }), what);
+  const askMembers = async (endpoints = looking.client.endpoints): Promise<ClusterMemberList | undefined> => {
+    const known = await answered(fetchMemberList({ ...looking.client, endpoints }, options.lookMs), 'the list of members');
+    if (known === undefined || !isGrpcProxyMemberList(known.members)) return known;
+    unseen.push('the members: a gRPC proxy answers, which lists itself in their place: give the endpoints of members');
+    return undefined;
+  };
+  try {
+    const askAlarms = (): Promise<AlarmResponse | undefined> => ask(Maintenance.alarm, { action: AlarmAction.GET }, 'alarms');
+    const askAuth = (): Promise<AuthStatusResponse | undefined> => ask(Auth.authStatus, {});
+    const [given, { known: first, visits: more }, firstAlarms, firstAuth] = await Promise.all([
+      probeAllEndpoints(options.client.endpoints, true, looking),
+      askMembers().then(async (known) => {
+        const asked = new Set(options.client.endpoints.map((e) => canonicalEndpointAddress(parseEndpoint(e, looking.client.tls !== undefined))));
+        const urls = (known?.members ?? []).flatMap((m) => m.clientURLs);
+        const others = urls.filter((url) => !asked.has(canonicalEndpointAddress(parseEndpoint(url, false))));
+        return { known, visits: await probeAllEndpoints([...new Set(others)], false, looking) };
+      }),
+      askAlarms(),
+      askAuth(),
+    ]);
+    const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
+    // Behind a load balancer, the first question may have gone to a member that hangs, and so may the next one.
+    const answering = first === undefined && isUnanswered ? [...given, ...others].filter((v) => v.status !== undefined) : [];
+    const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
+    const second = places.length > 0 ? await askMembers(places) : undefined;
+    const seen = [...given, ...others, ...more];
+    const sinceMs = performance.now();
+    const isAskedAgain = isUnanswered || seemsToLag(seen);
+    const firstVisits = isAskedAgain ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking) : seen;
+    const now = (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, options.lookMs))?.members ?? second?.members;
+    const members = now ?? first?.members;
+    const allVisits = now === undefined ? firstVisits : await probeRemainingEndpoints(now, firstVisits, looking);
+    const visits = await attachLeaderMemberLists(allVisits, looking.client, options.lookMs);
+    // A member that is cut off cannot answer requests that need a majority, so ask those that know
+    // a leader.
+    const leading = isUnanswered ? visits.filter(canServeQuorumRequests).map((v) => v.endpoint) : [];
+    if (leading.length > 0) cluster.endpoints = leading;
+    isUnanswered = false;
+    const isAgain = leading.length > 0;
+    const [alarms, auth] = await Promise.all([
+      firstAlarms ?? (isAgain ? askAlarms() : undefined),
+      firstAuth ?? (isAgain ? askAuth() : undefined),
+    ]);
+    const isStalled = isUnanswered;
+    const isLeaderless = visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
+    if (alarms === undefined && isLeaderless && !unseen.some((what) => what.startsWith('alarms: ')))
+      unseen.push('alarms: members without a leader do not hear of new ones');
+    // Before 3.5, there was no request for the authentication status. If a caller without a name
+    // may list the users, authentication is off.
+    const untold = auth === undefined && members !== undefined && isAnonymous(looking.client);
+    const users = auth?.enabled === false || untold ? await ask(Auth.userList, {}) : undefined;
+    for (const v of visits) unseen.push(...describeSkippedChecks(v, whyRefused));
+    const knocks = await probeAllPeerPorts(members ?? [], looking);
+    for (const { url, certificate, door } of knocks)
+      if (url.startsWith('https:') && door === 'open' && certificate === undefined)
+        unseen.push(`the certificate that ${url} shows other members: the handshake failed`);
+    // Before the hashes, which load the members.
+    const paces = await measureMemberLatencies(visits, looking, { sinceMs, disks: diskLatencyThresholds, isStalled, listed: members });
+    const read = await fetchDataHashes(visits, looking, unseen);
+    return {
+      nowMs: Date.now(),
+      visits,
+      knocks,
+      called: options.called,
+      members,
+      alarms: alarms?.alarms ?? parseStatusAlarms(visits),
+      isStalled,
+      authEnabled: auth?.enabled ?? (users === undefined ? undefined : false),
+      users: users?.users.length ?? 0,
+      hasRoot: users?.users.includes('root'),
+      loginRefused: login.refused,
+      sendsPassword: username !== undefined && password !== undefined,
+      ownCertificate: ownCertificate(options),
+      paces,
+      hashes: read.hashes,
+      isDamaged: members?.length === 1 && read.isDamaged,
+      unknownPeers: await unknownPeers(members ?? [], looking, { unseen, isWorking: visits.some(canServeQuorumRequests) }),
+      unseen: [...new Set(unseen)],
+    };
+  } finally {
+    cluster.close();
+  }
+}
+
+/**
+ * The alarms that members tell with their status, such as `memberID:1 alarm:NOSPACE`. The list of
+ * alarms takes a majority, a status does not.
+ */
+function parseStatusAlarms(visits: readonly EndpointProbe[]): AlarmMember[] {
+  const texts = new Set(visits.flatMap(({ status }) => status?.errors ?? []).map((text) => text.trim()));
+  return [...texts].flatMap((text) => {
+    const [, id = '0', kind] = /^(?:memberID:(\d+) )?alarm:(NOSPACE|CORRUPT)$/.exec(text) ?? [];
+    return kind === undefined ? [] : [{ memberID: BigInt(id), alarm: AlarmType[kind as 'NOSPACE' | 'CORRUPT'] }];
+  });
+}
+
+/**
+ * Connects to all peer URLs, also those of members that serve. Such a member may be connected with
+ * the others although nobody can reach its own peer URL, and its peer certificate may expire before
+ * its client certificate.
+ */
+function probeAllPeerPorts(members: readonly Member[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
+  const urls = new Set(members.flatMap((m) => m.peerURLs));
+  return Promise.all([...urls].slice(0, endpointsMax).map((url) => probePeerPort(url, looking)));
+}
+
+/** Whether the client sends nothing that identifies a user. */
+const isAnonymous = ({ token, tokens, tls }: CollectFactsOptions['client']): boolean =>
+  (token ?? tokens?.load()) === undefined && tls?.cert === undefined;
+
+function isAuthError(error: RpcError): boolean {
+  const reason = etcdErrorName(error.status);
+  return reason === 'userEmpty' || reason === 'permissionDenied' || reason === 'invalidAuthToken' || reason === 'notSupportedForLearner';
+}
+
+function probeAllEndpoints(endpoints: readonly string[], given: boolean, looking: ProbeOptions): Promise<EndpointProbe[]> {
+  return Promise.all(endpoints.slice(0, endpointsMax).map((endpoint) => probeEndpoint(endpoint, given, looking)));
+}
+
+/**
+ * Visits endpoints again that accept connections without answering. A member may have been too busy to
+ * answer in time, and behind a load balancer, the next connection may lead to another one. Returns the
+ * visits that were answered, also those that were refused, such as for a certificate.
+ */
+async function retryHungEndpoints(visits: readonly EndpointProbe[], members: readonly Member[], looking: ProbeOptions): Promise<EndpointProbe[]> {
+  const places = visits
+    .filter((v) => isHung(v.trouble))
+    .flatMap((v) => Array<EndpointProbe>(isAdvertisedByOneMember(v, members) ? 1 : probeRetriesMax).fill(v))
+    .slice(0, endpointsMax);
+  const again = await Promise.all(places.map((v) => probeEndpoint(v.endpoint, v.given, looking)));
+  const isSame = (a: EndpointProbe, b: EndpointProbe): boolean => a.address === b.address && a.trouble?.text === b.trouble?.text;
+  return again.filter(
+    (v, i) => didEndpointRespond(v) && !isHung(v.trouble) && (v.status !== undefined || again.findIndex((o) => isSame(o, v)) === i),
+  );
+}
+
+/** Whether exactly one member advertises the endpoint; otherwise it may be that of a load balancer. */
+const isAdvertisedByOneMember = ({ address }: EndpointProbe, members: readonly Member[]): boolean =>
+  members.filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address)).length === 1;
+
+/** What was seen of these members and of the given endpoints; visits those that were not seen yet. */
+async function probeRemainingEndpoints(members: readonly Member[], seen: readonly EndpointProbe[], looking: ProbeOptions): Promise<readonly EndpointProbe[]> {
+  const urls = new Map(members.flatMap((m) => m.clientURLs).map((url) => [canonicalEndpointAddress(parseEndpoint(url, false)), url]));
+  const kept = seen.filter((v) => v.given || urls.has(v.address));
+  for (const { address } of kept) urls.delete(address);
+  return [...kept, ...(await probeAllEndpoints([...urls.values()], false, looking))];
+}
+
+/** Whether it can answer what takes a majority; a learner refuses that. */
+const canServeQuorumRequests = ({ status }: EndpointProbe): boolean => status !== undefined && status.leader !== 0n && !status.isLearner;
+
+/** A busy cluster writes thousands of entries between two visits. */
+function seemsToLag(visits: readonly EndpointProbe[]): boolean {
+  const seen = visits.flatMap(({ status }) => status ?? []);
+  return Math.max(...seen.map((s) => s.raftIndex)) - Math.min(...seen.map((s) => s.raftAppliedIndex)) > raftLagWarningEntries;
+}
+
+/**
+ * Visits those members again that seemed to serve, all at the same time: if the cluster does not
+ * answer a call, it may have lost its majority since the first visit. Behind a load balancer, another
+ * member may be asked this time: if that one hangs, both visits count. A member that is only busy gets
+ * a second chance.
+ */
+async function reprobeServingMembers(visits: readonly EndpointProbe[], members: readonly Member[], looking: ProbeOptions): Promise<EndpointProbe[]> {
+  const again = visits.map(async (v): Promise<EndpointProbe[]> => {
+    if (v.status === undefined || v.status.leader === 0n) return [v];
+    const now = await probeEndpoint(v.endpoint, v.given, looking);
+    if (!isHung(now.trouble)) return [now];
+    if (members.length > 1 && !isAdvertisedByOneMember(v, members)) return [v, now];
+    return [await probeEndpoint(v.endpoint, v.given, looking)];
+  });
+  return (await Promise.all(again)).flat();
+}
+
+function describeSkippedChecks({ endpoint, status, trouble, metrics, clockAheadMs }: EndpointProbe, whyRefused: (text: string) => string): string[] {
+  if (trouble?.kind === 'login') return [`the state of ${endpoint}: ${whyRefused(trouble.text)}`];
+  if (status === undefined) return [];
+  return [
+    ...(metrics === undefined ? [`disk, network and history of ${endpoint}: it shows no metrics there`] : []),
+    ...(clockAheadMs === undefined ? [`the clock of ${endpoint}: it tells no time by HTTP`] : []),
+  ];
+}
+
+function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertificate'] {
+  return client.tls?.cert === undefined ? undefined : certValidityPeriod(new X509Certificate(client.tls.cert));
+}
+
+/** The hashes of all members that answered, at the same revision, and whether one has found a damaged row. */
+async function fetchDataHashes(
+  visits: readonly EndpointProbe[],
+  options: ProbeOptions & { readonly deep: boolean },
+  unseen: string[],
+): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly isDamaged: boolean }> {
+  const byMember = new Map(visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])));
+  const here = [...byMember.values()].flatMap(({ endpoint, status }) => (status === undefined ? [] : [{ endpoint, status }]));
+  const isTooLarge = !options.deep && here.some(({ status }) => status.dbSizeInUse > hashedBytesMax);
+  if (isTooLarge && here.length > 1) unseen.push('whether the members hold the same data: --deep reads all of it to compare');
+  if (isTooLarge) return { hashes: [], isDamaged: false };
+  const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
+  const timeoutMs = options.deep ? deepHashTimeoutMs : options.lookMs;
+  let isDamaged = false;
+  const hashes = here.map(async ({ endpoint, status }): Promise<MemberDataHash[]> => {
+    const client = new Client({ ...options.client, endpoints: [endpoint] });
+    try {
+      const { hash, compactRevision } = await client.call(Maintenance.hashKV, { revision }, { timeoutMs });
+      // Releases compute the hash differently.
+      return [{ member: status.header?.memberId ?? 0n, comparable: `${status.version} ${compactRevision}`, hash }];
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      isDamaged ||= etcdErrorName(error.status) === 'damagedRow';
+      // There is nothing to compare a single member with.
+      if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${formatRpcError(error)}`);
+      return [];
+    } finally {
+      client.close();
+    }
+  });
+  return { hashes: (await Promise.all(hashes)).flat(), isDamaged };
+}
+
+/**
+ * If the cluster works although no member's name has an address here, this machine is outside of
+ * their network, as that of containers often is. Then the names are right.
+ */
+async function unknownPeers(
+  members: readonly Member[],
+  looking: ProbeOptions,
+  { unseen, isWorking }: { readonly unseen: string[]; readonly isWorking: boolean },
+): Promise<DoctorFacts['unknownPeers']> {
+  const urls = members.flatMap((m) => m.peerURLs.map((url) => ({ member: m.ID, url, host: urlHostname(url) })));
+  const named = urls.filter(({ host }) => host !== '' && isIP(host) === 0).slice(0, endpointsMax);
+  const known = await Promise.all(named.map(({ host }) => isHostResolvable(host, looking)));
+  const unknown = named.filter((_, i) => known[i] === false).map(({ member, url }) => ({ member, url }));
+  if (unknown.length === 0) return [];
+  const isUnknown = ({ peerURLs }: Member): boolean => peerURLs.every((url) => unknown.some((u) => u.url === url));
+  if (members.length < 2 || !isWorking || !members.every(isUnknown))
+    return unknown.filter(({ member }) => members.some((m) => m.ID === member && isUnknown(m)));
+  unseen.push('the peer URLs of the members: their names have no address here');
+  return [];
+}

@@ -1,0 +1,315 @@
+/** Findings about connections to the members: addresses, names, certificates, clocks and logins. */
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import type { RuleContext, DoctorFinding } from './rule-context.ts';
+import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
+import { didEndpointRespond } from '../../client/health/observation.ts';
+import { isProbeUnanswered, type ProbeFailure, type CertValidityPeriod, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
+
+const dayMs = 24 * 60 * 60 * 1000;
+/**
+ * The remaining validity at which a certificate is reported: a share of its lifetime, or days,
+ * whichever is less.
+ */
+const expiryThresholds = { warning: { share: 1 / 3, days: 30 }, critical: { share: 1 / 10, days: 3 } };
+/**
+ * Larger clock differences are reported, ms. They do not affect leases, but tokens, certificates
+ * and logs.
+ */
+const clockSkewMsMax = 2_000;
+
+export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFinding, void> {
+  yield* checkLogins(c);
+  for (const visit of c.facts.visits) {
+    const owners = c.membersAdvertising(visit);
+    if (isProbeUnanswered(visit.trouble) && c.facts.visits.some((v) => v.address === visit.address && didEndpointRespond(v) && !isProbeUnanswered(v.trouble))) {
+      if (owners.length !== 1 && c.health.members.length > 1) yield hungBackendFinding(c, visit);
+      continue;
+    }
+    for (const owner of owners.length === 0 ? [undefined] : owners) yield* checkEndpointProbe(c, visit, owner);
+  }
+  for (const { member, url } of c.facts.unknownPeers)
+    yield {
+      id: 'unknown-peer',
+      severity: 'warning',
+      member: member.toString(16),
+      what: `${c.nameOf(member)} is known to the others as ${text(url)}, a name that has no address here`,
+      remedy: `mend the name in DNS, or tell the others another one: member update ${member.toString(16)} --peer-urls=URL`,
+    };
+  yield* checkPeerUrlsReachable(c);
+  yield* checkAdvertisedUrls(c);
+  yield* checkClocks(c);
+  yield* checkCertificates(c);
+}
+
+/**
+ * Finds members whose peer URL does not answer, so that they are connected with the others only
+ * because they connect to them. If this machine cannot reach the peer URLs of all other members
+ * either, a URL that does not answer proves nothing.
+ */
+function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void> {
+  const members = c.facts.members ?? [];
+  const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(urlHostname(url))));
+  // A port for clients accepts connections, too, and answers no member.
+  const forClients = new Set(members.flatMap((m) => m.clientURLs));
+  const tried = (c.facts.knocks ?? []).map((k) =>
+    forClients.has(k.url) ? ({ ...k, door: 'closed', why: 'clients are served there' } as const) : k,
+  );
+  const doors = members.flatMap((m) => {
+    if (c.presenceOf(m.ID)?.takesPart !== true) return [];
+    const knocks = tried.filter((k) => m.peerURLs.includes(k.url) && !(isSpread && isLoopback(urlHostname(k.url))));
+    return [{ m, isOpen: knocks.some((k) => k.door === 'open'), shut: knocks.find((k) => k.door === 'closed' || k.door === 'silent') }];
+  });
+  const wrong = doors.filter((d) => !d.isOpen);
+  // A firewall may drop what comes from here. So of several, only those count whose machine answers
+  // here and refuses.
+  const isSure = wrong.length === 1 || wrong.every(({ m, shut }) => shut?.door === 'closed' && c.isPresent(m.ID));
+  if (wrong.length === doors.length || !isSure) return;
+  for (const { m, shut } of wrong) {
+    if (shut === undefined) continue;
+    const id = m.ID.toString(16);
+    yield {
+      id: 'wrong-peer-url',
+      severity: 'warning',
+      member: id,
+      what: `the others know ${c.nameOf(m.ID)} as ${text(shut.url)}, and do not reach it there (${text(shut.why)}): they cannot send it a snapshot, and are connected only while it reaches them`,
+      remedy: `tell them where it listens (--listen-peer-urls): ${c.command(`member update ${id} --peer-urls=URL`)}`,
+    };
+  }
+}
+
+const text = (from: string): string => quoteIfUnprintable(argumentToBytes(from));
+
+function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
+  if (facts.loginRefused !== undefined)
+    yield {
+      id: 'login',
+      severity: 'critical',
+      what: `the login is refused: ${facts.loginRefused}`,
+      remedy: 'give the right --user and --password',
+    };
+  const plain = facts.visits.find((v) => !v.secure && !isLoopback(v.host));
+  if (facts.sendsPassword && plain !== undefined)
+    yield {
+      id: 'plain-password',
+      severity: 'warning',
+      endpoint: plain.endpoint,
+      what: `the password travels to ${text(plain.endpoint)} unencrypted`,
+      remedy: 'serve clients by TLS: --cert-file and --key-file of the member; `cert` makes certificates',
+    };
+}
+
+const runsElsewhereHint =
+  'it runs: give the endpoint at which it is reached from here; if it was just started, wait until it serves clients, as its log tells; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
+
+/** A member that ended by itself, as on a full disk, would end again; only its log tells. */
+const checkLogHint = 'the last warning or error in its log says why, such as a full disk';
+const startMemberRemedy = `start it; if it ends again, ${checkLogHint}`;
+
+/** One connection to a load balancer was answered, and another one was not. */
+function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): DoctorFinding {
+  // A member that was not seen may serve: the balancer led to others. So those that their peers miss
+  // come first, also when they have stopped: many balancers accept connections for them.
+  const unseen = c.health.members.filter((m) => !c.isPresent(m.id));
+  const missed = unseen.filter((m) => m.takesPart === false);
+  const [silent, another] = missed.length > 0 ? missed : unseen;
+  const which = silent === undefined || another !== undefined ? '' : `: probably ${c.nameOf(silent.id)}`;
+  return {
+    id: 'silent',
+    severity: 'critical',
+    endpoint: at,
+    what: `${text(at)} leads to several members, and one of them accepts connections, but does not answer${which}`,
+    remedy:
+      'take it out of the load balancer, and see its log; if it hangs, start it again. To see which one it is, ask each at its own address, with --endpoints',
+  };
+}
+
+/** @param owner  a member that advertises the endpoint */
+function* checkEndpointProbe(c: RuleContext, visit: EndpointProbe, owner: Member | undefined): Generator<DoctorFinding, void> {
+  const { trouble } = visit;
+  if (trouble === undefined || trouble.kind === 'login') return;
+  // A member may advertise several URLs, some of them for clients in other networks.
+  const isElsewhere = !visit.given && (trouble.kind === 'unknown-name' || (trouble.kind === 'silent' && trouble.hangs !== true));
+  if (isElsewhere && owner !== undefined && c.probeAtAdvertisedUrl(owner.ID) !== undefined) return;
+  const where = text(visit.endpoint);
+  const runs = owner !== undefined && c.presenceOf(owner.ID)?.takesPart === true;
+  const about = { id: trouble.kind, endpoint: visit.endpoint, member: owner?.ID.toString(16), remedy: remedyForProbeFailure(trouble, visit) };
+  if (owner !== undefined && c.isPresent(owner.ID))
+    yield {
+      ...about,
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)} serves, but not where it says, at ${where}: ${text(trouble.text)}`,
+      remedy: 'if clients do not reach it there either, start it with the right --advertise-client-urls=URL',
+    };
+  else if (owner !== undefined && c.presenceOf(owner.ID)?.takesPart !== false && trouble.hangs !== true)
+    yield {
+      ...about,
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(trouble.text)}; ${runs ? 'the other members are connected with it' : 'whether it runs cannot be told'}`,
+      ...(runs && trouble.kind === 'refused' ? { remedy: runsElsewhereHint } : {}),
+    };
+  else if (owner?.isLearner === true && trouble.hangs === true && c.health.leader !== 0n)
+    yield {
+      ...about,
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
+      remedy: `wait while it receives the data of the others: its log tells. Only if it hangs: member remove ${owner.ID.toString(16)}`,
+    };
+  else if (owner?.isLearner === true && c.health.leader !== 0n)
+    yield {
+      ...about,
+      severity: 'warning',
+      what: `${c.nameOf(owner.ID)}, a learner without a vote, is away, at ${where}: ${text(trouble.text)}`,
+      remedy: `${c.command(`member remove ${owner.ID.toString(16)}`)}  # or start it again`,
+    };
+  else if (owner !== undefined && trouble.hangs === true)
+    yield {
+      ...about,
+      severity: 'critical',
+      what: `${c.nameOf(owner.ID)} accepts connections at ${where}, but does not answer: ${text(trouble.text)}`,
+    };
+  else if (owner !== undefined)
+    yield {
+      ...about,
+      severity: 'critical',
+      what: `${c.nameOf(owner.ID)} is away, at ${where}: ${text(trouble.text)}`,
+      remedy: `${trouble.kind === 'refused' ? startMemberRemedy : about.remedy}${lostMemberRemedy(c, owner.ID)}`,
+    };
+  else
+    yield {
+      ...about,
+      remedy: `${mayBeStaleEndpoint(c, visit) ? staleEndpointHint : ''}${about.remedy}`,
+      severity: c.met.length > 0 ? 'warning' : 'critical',
+      what: `${where}: ${text(trouble.text)}`,
+    };
+}
+
+const staleEndpointHint =
+  'all members answer at other addresses: if the one that was here has been removed or replaced, take this address out of the endpoints. Otherwise ';
+
+/** After a member was replaced, its address often stays in the settings. Started again, it would only end. */
+function mayBeStaleEndpoint(c: RuleContext, { given, trouble }: EndpointProbe): boolean {
+  const members = c.facts.members ?? [];
+  if (!given || trouble === undefined || didEndpointRespond({ trouble }) || trouble.hangs === true) return false;
+  return members.length > 0 && members.every((m) => c.isPresent(m.ID));
+}
+
+/** What to do about a member that cannot be started any more. Without a leader, none can be replaced. */
+function lostMemberRemedy(c: RuleContext, id: bigint): string {
+  if (c.health.leader === 0n || c.presenceOf(id)?.takesPart !== false) return '';
+  return `; if its machine or its data is lost: ${c.command(`cluster replace ${id.toString(16)} --name=NAME --peer-urls=URL`)}`;
+}
+
+function remedyForProbeFailure({ kind, text: why, instead, hangs }: ProbeFailure, { endpoint: from, host }: EndpointProbe): string {
+  const bare = from.replace(/^[a-z]+:\/\//i, '');
+  switch (kind) {
+    case 'unknown-name':
+      return 'mend the name in the endpoint, or its record in DNS';
+    case 'refused':
+      return `start the member there, or give the port of its --listen-client-urls. If it ends again, ${checkLogHint}`;
+    case 'silent':
+      if (hangs === true)
+        return 'a member that has just started waits for a majority, so start the others; if they run, it hangs, or its machine is overloaded: see its log, and what else runs there. Behind a load balancer, ask each member at its own address';
+      return 'see whether the machine is up, and whether a firewall drops what is sent there';
+    case 'needs-tls':
+      return `call it --endpoints=https://${text(bare)}, with --cacert=FILE if the authority is your own`;
+    case 'speaks-plain':
+      return `call it --endpoints=http://${text(bare)}, or give the member --cert-file and --key-file`;
+    case 'certificate':
+      if (/unknown authority/.test(why)) return 'give the authority that signed it: --cacert=FILE';
+      if (/expired|not yet valid/.test(why))
+        return 'give the member a new certificate: `cert issue` makes one; and see whether the clocks are right';
+      return `call it by a name that its certificate has, or give it one for ${text(host)}: \`cert issue\` makes one`;
+    case 'client-certificate':
+      return 'give a certificate signed by the authority that the member trusts: --cert=FILE --key=FILE';
+    case 'peer-port':
+      return instead === undefined ? 'give the port of its --listen-client-urls' : `call it --endpoints=${text(instead)}`;
+    case 'not-etcd':
+      return 'give the port of a member: --listen-client-urls has it';
+    case 'failing':
+    case 'login':
+      return "see the member's log";
+  }
+}
+
+/** Advertised loopback addresses, at which a client would only reach its own machine. */
+function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
+  const members = c.facts.members ?? [];
+  const elsewhere = (host: string): boolean => !isLoopback(host);
+  // Advertising a loopback address is fine if all members run on one machine.
+  const spread = members.some((m) => m.peerURLs.some((url) => elsewhere(urlHostname(url)))) || c.met.some(({ visit }) => elsewhere(visit.host));
+  for (const { ID, clientURLs } of members) {
+    const url = clientURLs.find((u) => ['0.0.0.0', '::'].includes(urlHostname(u)) || (spread && u.startsWith('http') && isLoopback(urlHostname(u))));
+    if (url === undefined) continue;
+    yield {
+      id: 'advertises-loopback',
+      severity: 'warning',
+      member: ID.toString(16),
+      what: `${c.nameOf(ID)} tells clients to come to ${text(url)}, which leads each of them to itself`,
+      remedy: 'start it with the URL that clients reach it by: --advertise-client-urls=URL',
+    };
+  }
+}
+
+function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
+  const off = met.flatMap(({ id, name, visit }) => {
+    const ms = visit.clockAheadMs ?? 0;
+    return Math.abs(ms) < clockSkewMsMax ? [] : [{ id, name, ms }];
+  });
+  const remedy = 'keep the clocks in step: timedatectl set-ntp true';
+  const words = (ms: number): string => `${Math.round(Math.abs(ms) / 1000)} s ${ms > 0 ? 'ahead of' : 'behind'}`;
+  const all = off.map(({ ms }) => ms);
+  const [first = 0] = all;
+  if (off.length > 1 && off.length === met.length && Math.max(...all) - Math.min(...all) < clockSkewMsMax)
+    yield { id: 'clock', severity: 'warning', what: `this machine's clock is ${words(-first)} those of all members`, remedy };
+  else
+    for (const { id, name, ms } of off)
+      yield {
+        id: 'clock',
+        severity: 'warning',
+        member: id.toString(16),
+        what: `the clock of ${name} is ${words(ms)} this machine's`,
+        remedy,
+      };
+}
+
+function* checkCertificates(c: RuleContext): Generator<DoctorFinding, void> {
+  const { ownCertificate: own, nowMs } = c.facts;
+  if (own !== undefined) yield* checkExpiry(own, nowMs, 'your certificate (--cert)', {});
+  for (const { id, name, visit } of c.met)
+    if (visit.certificate !== undefined)
+      yield* checkExpiry(visit.certificate, nowMs, `the certificate of ${name}`, { member: id.toString(16), endpoint: visit.endpoint });
+  for (const { url, certificate } of c.facts.knocks ?? []) {
+    const owner = c.facts.members?.find((m) => m.peerURLs.includes(url));
+    // A certificate may serve clients and peers; report it only once.
+    const isTold = c.met.some(({ id, visit }) => id === owner?.ID && visit.certificate?.untilMs === certificate?.untilMs);
+    if (owner === undefined || certificate === undefined || isTold) continue;
+    const whose = `the certificate that ${c.nameOf(owner.ID)} shows the other members (--peer-cert-file)`;
+    yield* checkExpiry(certificate, nowMs, whose, { member: owner.ID.toString(16), endpoint: url });
+  }
+}
+
+function* checkExpiry(validity: CertValidityPeriod, nowMs: number, whose: string, about: Pick<DoctorFinding, 'member' | 'endpoint'>): Generator<DoctorFinding, void> {
+  if (validity.fromMs > nowMs) {
+    yield {
+      ...about,
+      id: 'certificate-ends',
+      severity: 'critical',
+      what: `${whose} is not valid before ${new Date(validity.fromMs).toISOString().replace(/\.\d+Z$/, 'Z')}`,
+      remedy: 'see whether the clocks are right, here and where it was issued; if they are, issue a new one: `cert issue`',
+    };
+    return;
+  }
+  const leftMs = validity.untilMs - nowMs;
+  const isDue = ({ share, days }: typeof expiryThresholds.warning): boolean =>
+    leftMs < Math.min(days * dayMs, share * (validity.untilMs - validity.fromMs));
+  if (!isDue(expiryThresholds.warning)) return;
+  const when = new Date(validity.untilMs).toISOString().slice(0, 10);
+  yield {
+    ...about,
+    id: 'certificate-ends',
+    severity: isDue(expiryThresholds.critical) ? 'critical' : 'warning',
+    what: leftMs < 0 ? `${whose} ended on ${when}` : `${whose} ends on ${when}, in ${Math.floor(leftMs / dayMs)} days`,
+    remedy: 'issue a new one: `cert issue` does, from the authority of `cert init`; members take new files without a restart',
+  };
+}

@@ -1,0 +1,33 @@
+/** Derives findings from facts. A pure function, so that tests can simulate every problem. */
+import { RuleContext, type DoctorFinding } from './rule-context.ts';
+import type { DoctorFacts } from './facts.ts';
+import { findMetricProblems } from './metric-rules.ts';
+import { findMemberProblems } from './member-rules.ts';
+import { findConnectivityProblems } from './connectivity-rules.ts';
+
+export interface DoctorReport {
+  /** `unknown`: nothing is wrong with what could be checked, but the members could not be. */
+  readonly verdict: 'healthy' | 'warning' | 'critical' | 'unknown';
+  /** 0 if nobody could list them. */
+  readonly members: number;
+  /** Number of members that may fail before the cluster can no longer write. */
+  readonly spare: number;
+  readonly findings: readonly DoctorFinding[];
+  readonly unseen: readonly string[];
+}
+
+export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorReport {
+  const c = new RuleContext(facts, program);
+  const found = [...findMemberProblems(c), ...findConnectivityProblems(c), ...findMetricProblems(c)];
+  const findings = [...found.filter((f) => f.severity === 'critical'), ...found.filter((f) => f.severity === 'warning')];
+  const { members, leader, spare } = c.health;
+  return {
+    verdict: findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy'),
+    // Learners and proxies do not tell who belongs to the cluster.
+    members: facts.members === undefined ? 0 : members.length,
+    // A leader proves that there is a majority, even if not all members could be reached.
+    spare: leader === 0n && spare > 0 ? 0 : Math.max(0, spare),
+    findings,
+    unseen: facts.unseen,
+  };
+}

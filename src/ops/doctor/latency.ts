@@ -1,0 +1,139 @@
+/**
+ * Measures how fast disks and network are now. The histograms of a member count since its start, so
+ * two readings are compared. A member notes the way to the others only twice a minute, so reads are
+ * timed that a majority has to confirm.
+ */
+import type { Member } from '../../api/gen/etcdserverpb.ts';
+import { KV } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { Client } from '../../client/client.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { ScrapedMetrics } from '../../client/health/metrics-text.ts';
+import { metricsIfSameMember, memberIdFromMetrics } from '../../client/health/observation.ts';
+import { parseEndpoint } from '../../client/options.ts';
+import { findSuspectedSilentMembers } from '../../client/health/silent-members.ts';
+import { probeHttp, type ProbeOptions, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
+
+/** How long the disks are watched, ms; repeated while a few slow operations prove nothing yet. */
+const roundMs = 1000;
+const roundsMax = 3;
+/** So many slow operations are no accident; nor are fewer that took so many seconds together. */
+const slowOperationThresholds = { times: 3, seconds: 1 };
+/** Number of reads of each kind that are timed. The fastest counts, which no busy moment delayed. */
+const readsTimed = 3;
+
+export interface MemberLatencySample {
+  readonly member: bigint;
+  readonly metrics?: ScrapedMetrics | undefined;
+  /** The first reading; undefined if the member was restarted since. */
+  readonly before?: ScrapedMetrics | undefined;
+  /** How much longer a read takes when a majority has to confirm it, ms. */
+  readonly majorityMs?: number | undefined;
+}
+
+/** Seconds from which an operation of a disk is slow, and how it is found in the metrics. */
+export interface DiskLatencyLimits {
+  readonly name: string;
+  readonly warning: number;
+  readonly critical: number;
+}
+
+export interface SlowDiskEvidence {
+  readonly severity: 'warning' | 'critical';
+  readonly times: number;
+  readonly of: number;
+  readonly seconds: number;
+}
+
+/** Whether more than one operation in a hundred was slow; `isSure` is false for very few. */
+export function detectSlowDisk({ metrics, before }: MemberLatencySample, limits: DiskLatencyLimits): (SlowDiskEvidence & { readonly isSure: boolean }) | undefined {
+  const found = (['critical', 'warning'] as const).flatMap((severity) => {
+    const { count: times = 0, of = 0, bound = 0 } = metrics?.above(limits.name, limits[severity], before) ?? {};
+    if (times * 100 <= of) return [];
+    return [{ severity, times, of, seconds: bound, isSure: times >= slowOperationThresholds.times || times * bound >= slowOperationThresholds.seconds }];
+  });
+  return found.find((f) => f.isSure) ?? found[0];
+}
+
+/** The visits with the metrics that were read last. */
+export function probesWithLatestMetrics(visits: readonly EndpointProbe[], paces: readonly MemberLatencySample[]): readonly EndpointProbe[] {
+  return visits.map((v) => {
+    const metrics = paces.find((p) => p.member === memberIdFromMetrics(v.metrics))?.metrics;
+    return metrics === undefined ? v : { ...v, metrics };
+  });
+}
+
+interface LatencyOptions {
+  /** When the metrics were first read, by `performance.now`. */
+  readonly sinceMs: number;
+  readonly disks: readonly DiskLatencyLimits[];
+  readonly isStalled: boolean;
+  /** The members of the cluster: the rounds go on while the leader has not heard one of them. */
+  readonly listed?: readonly Member[] | undefined;
+}
+
+/** @param visits  with the first reading of the metrics */
+export async function measureMemberLatencies(
+  visits: readonly EndpointProbe[],
+  looking: ProbeOptions,
+  { sinceMs, disks, isStalled, listed = [] }: LatencyOptions,
+): Promise<MemberLatencySample[]> {
+  const members = new Map(visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])));
+  const measured = [...members].map(async ([member, v]) => ({
+    member,
+    majorityMs: isStalled || members.size < 2 ? undefined : await measureQuorumReadMs(v, looking),
+    metrics: metricsIfSameMember(v),
+  }));
+  const first = await Promise.all(measured);
+  if (first.every((p) => p.metrics === undefined)) return first;
+  for (let round = 1; ; round++) {
+    await new Promise((resolve) => setTimeout(resolve, sinceMs + round * roundMs - performance.now()));
+    const paces = await Promise.all(first.map((p) => rereadMetrics(p, members.get(p.member)?.endpoint ?? '', looking)));
+    const isOpen = paces.some((p) => disks.some((limits) => detectSlowDisk(p, limits)?.isSure === false));
+    const isDoubted = findSuspectedSilentMembers(listed, visits, probesWithLatestMetrics(visits, paces)).length > 0;
+    if (round === roundsMax || !(isOpen || isDoubted)) return paces;
+  }
+}
+
+async function rereadMetrics({ metrics: before, ...pace }: MemberLatencySample, endpoint: string, looking: ProbeOptions): Promise<MemberLatencySample> {
+  if (before === undefined) return pace;
+  const { code, body = '' } = await probeHttp(parseEndpoint(endpoint, looking.client.tls !== undefined), '/metrics', looking);
+  if (code !== 200) return pace;
+  const metrics = new ScrapedMetrics(body);
+  // Behind a load balancer, another member may have answered.
+  if ((memberIdFromMetrics(metrics) ?? pace.member) !== pace.member) return pace;
+  // After a restart, the member's counters begin at zero.
+  const isSame = metrics.sum('process_start_time_seconds') === before.sum('process_start_time_seconds');
+  return { ...pace, metrics, before: isSame ? before : undefined };
+}
+
+async function measureQuorumReadMs({ endpoint, status }: EndpointProbe, looking: ProbeOptions): Promise<number | undefined> {
+  if (status === undefined || status.isLearner || status.leader === 0n) return undefined;
+  const client = new Client({ ...looking.client, endpoints: [endpoint], connectTimeoutMs: looking.lookMs, failFast: true });
+  const fastest = async (serializable: boolean): Promise<number> => {
+    const took: number[] = [];
+    while (took.length < readsTimed) {
+      const beganMs = performance.now();
+      await client
+        .call(KV.range, { key: utf8Bytes('health'), countOnly: true, serializable }, { timeoutMs: looking.lookMs })
+        .catch(ignoreAuthError);
+      took.push(performance.now() - beganMs);
+    }
+    return Math.min(...took);
+  };
+  try {
+    const wayMs = await fastest(true);
+    return Math.max(0, (await fastest(false)) - wayMs);
+  } catch (error) {
+    if (error instanceof RpcError) return undefined;
+    throw error;
+  } finally {
+    client.close();
+  }
+}
+
+/** Permissions are checked after the majority has confirmed the read. */
+function ignoreAuthError(error: unknown): void {
+  if (!(error instanceof RpcError && etcdErrorName(error.status) === 'permissionDenied')) throw error;
+}

@@ -1,0 +1,505 @@
+/** Findings about the members as a cluster: majority, versions, data, space, users. */
+import { humanBytes } from '../../base/text/human-bytes.ts';
+import { compareVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
+import type { DowngradeInfo, Member } from '../../api/gen/etcdserverpb.ts';
+import { diagnoseClusterHealth, leadsOwnCluster, type MemberOverview, quotaWarningRatio } from '../../client/health/cluster-health.ts';
+import type { RuleContext, DoctorFinding } from './rule-context.ts';
+import { isLoopback } from '../../client/health/hosts.ts';
+import { observedMemberId, reportsHavingLeader, memberIdFromMetrics } from '../../client/health/observation.ts';
+import type { EndpointProbe } from '../../client/health/endpoint-probe.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { faultTolerance } from '../../client/health/fault-tolerance.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+
+/** Older releases no longer get bug fixes. */
+const oldestSupportedVersion = '3.5.0';
+/** Releases in which a crash may cause different data on the members. */
+const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
+
+/** The remedy when there is certainly no leader. */
+const noLeaderRemedy =
+  'start the members that are away; if all are here, see in their logs why they do not reach each other. Never remove one now; when half of them or more are lost for ever: cluster rescue';
+/**
+ * The remedy when the members that were not asked may have a leader. Names nothing that removes or
+ * forces: those would lose their writes.
+ */
+const leaderElsewhereRemedy =
+  'ask the other members too, each at its own address, with --endpoints, and start those that are away. Never remove one now, nor go on with one alone: the others may serve. When they are lost for ever: docs/runbooks/quorum-loss.md';
+
+/** What to do when a full database holds more than old revisions. */
+const fullDatabaseRemedy = 'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
+
+export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, void> {
+  yield* checkClusterHealth(c);
+  yield* checkLeaderByMetrics(c);
+  yield* checkMembership(c);
+  yield* checkVersions(c);
+  yield* checkQuotas(c);
+  yield* checkDataHashes(c);
+  yield* checkCorruptRows(c);
+  yield* checkUsers(c);
+}
+
+/** Findings that the console shows, too, with remedies for the command line. */
+function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
+  const lines = c.lines();
+  const voters = lines.filter((m) => !m.learner);
+  const here = voters.filter((m) => m.takesPart !== false).length;
+  const leader = c.health.leader === 0n ? '' : c.health.leader.toString(16);
+  for (const { kind, severe, member, detail = '' } of c.met.length === 0 ? [] : diagnoseClusterHealth(lines, leader)) {
+    const id = BigInt(`0x${member ?? '0'}`);
+    const name = c.nameOf(id);
+    const found = (what: string, remedy: string): DoctorFinding => ({
+      id: kind,
+      severity: severe ? 'critical' : 'warning',
+      member,
+      what,
+      remedy,
+    });
+    switch (kind) {
+      case 'no-leader':
+        yield mayLeadElsewhere(c)
+          ? found(
+              `no leader is known at ${c.met.map(({ visit }) => quoteIfUnprintable(argumentToBytes(visit.endpoint))).join(', ')}. Either no member leads, and nothing can be written, or the others lead without it`,
+              leaderElsewhereRemedy,
+            )
+          : found(
+              `no member leads: ${voters.filter((m) => m.status !== undefined || m.takesPart !== false).length} of ${voters.length} voters are here, and nothing can be written`,
+              noLeaderRemedy,
+            );
+        break;
+      case 'quorum-at-risk':
+        yield found(
+          `${here} of ${voters.length} voters are here: ${here > voters.length / 2 ? 'with one less nothing can be written' : 'too few to write'}`,
+          'start the members that are away, or replace them: cluster replace',
+        );
+        break;
+      case 'cut-off':
+        yield found(
+          `${name} has lost the others: it takes no writes, and its data may be old`,
+          'see whether the members reach each other at their peer URLs, and whether the certificates that they show there are valid; its log names the reason',
+        );
+        break;
+      case 'two-clusters':
+        yield found(
+          `${name} leads a cluster of its own, since it was rescued or forced to go on alone while the others were away: each of both takes writes that the other never gets`,
+          `take a snapshot of both. To go on without ${name}: stop it, then cluster replace. To go on with it: stop the others, and let them join it with empty data directories (server --join)`,
+        );
+        break;
+      case 'apart':
+        yield found(...describeDisconnectedMembers(c, id, BigInt(`0x${detail}`)));
+        break;
+      case 'unstarted':
+        yield found(
+          `${name} was added, and never started`,
+          leader === ''
+            ? 'start it, with server --join or --initial-cluster-state=existing: it cannot be removed while no member leads'
+            : `${c.command(`member remove ${member}`)}  # unless it is just being started; or start it, with --initial-cluster-state=existing. If it has data from before, the others have lost theirs: cluster rescue`,
+        );
+        break;
+      case 'learner':
+        yield found(
+          `${name} is still a learner, which has no vote`,
+          voters.length === 0
+            ? 'repeat this with the endpoint of a voter (--endpoints=URL): a learner neither lists the members nor promotes one'
+            : leader === ''
+              ? 'first see that a member leads: only then it can get its vote (member promote)'
+              : !hasCaughtUp(lines, member)
+                ? 'wait until it has caught up: only then it can get its vote (member promote)'
+                : c.presenceOf(id)?.apartFrom !== undefined
+                  ? 'first let it reach all other members, as another warning says: with its vote (member promote), the cluster would need those through which it is connected'
+                  : voters.length === 1
+                    ? 'let a third member join first (server --join): of two voters both are needed'
+                    : c.command(`member promote ${member}`),
+        );
+        break;
+      case 'versions':
+        // During a downgrade, the finding about it says what to do: the newest version may not start any more.
+        if (findActiveDowngrade(c) === undefined)
+          yield found(`the members run different versions: ${detail}`, 'finish the upgrade: start each member with the newest of them');
+        break;
+      case 'quota-near':
+        yield found(
+          `the database of ${name} takes ${detail} of its quota`,
+          c.isLearner(id)
+            ? 'let it have its vote (member promote), and then defrag it, which a learner refuses'
+            : `${c.freeSpaceCommand(id)}  # ${fullDatabaseRemedy}`,
+        );
+        break;
+      case 'fragmented':
+        yield found(
+          `${detail} of the database file of ${name} is unused`,
+          c.isLearner(id) ? 'let it have its vote first (member promote): a learner refuses to defrag' : c.commandAt('defrag', id),
+        );
+        break;
+      case 'lagging':
+        yield found(`${name} is ${detail} entries behind`, 'see to its disk and network: `top` shows their times');
+        break;
+      case 'unreachable':
+        // Usually reported with its endpoint. But several members may advertise the same address,
+        // such as etcd's default, at which another one answers.
+        if (
+          c.presenceOf(id)?.takesPart === false &&
+          !c.facts.visits.some((v) => v.trouble !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
+        )
+          yield found(`${name} is away: ${quoteIfUnprintable(argumentToBytes(detail))}`, 'start it, or replace it: cluster replace');
+        break;
+      // These are reported with the alarms.
+      case 'no-space':
+      case 'corrupt':
+    }
+  }
+  if (c.facts.isStalled === true)
+    yield {
+      id: 'stalled',
+      severity: 'critical',
+      what: 'the members know a leader, but the cluster does not answer: what needs a majority waits until its time is over',
+      remedy: 'see to the disk and the processor of the leader, and to the network between the members: their logs tell what was slow',
+    };
+  const isGone = (id: bigint): boolean => id !== 0n && c.facts.members?.some((m) => m.ID === id) === false;
+  // `alarm disarm` clears every alarm: the members would write again, each on its own data.
+  const isCorrupt = c.facts.alarms.some(({ memberID, alarm }) => alarm !== 1 && !isGone(memberID));
+  for (const { memberID, alarm } of c.facts.alarms) {
+    if (alarm !== 1 && !isGone(memberID)) yield corruptAlarmFinding(c, memberID);
+    else {
+      const found = alarm === 1 ? noSpaceFinding(c, memberID) : staleCorruptAlarmFinding(c, memberID);
+      yield isCorrupt
+        ? { ...found, remedy: 'first mend the data that differ, see below: whoever clears this alarm clears that one, too' }
+        : found;
+    }
+  }
+}
+
+/**
+ * Whether the voters whose state is not known could be a majority, and have a leader. They can be
+ * when nobody lists the members: a proxy may have led to one that is cut off.
+ */
+function mayLeadElsewhere({ facts, health }: RuleContext): boolean {
+  const voters = health.members.filter((m) => !m.learner);
+  return facts.members === undefined || voters.filter((m) => m.takesPart !== false).length > voters.length / 2;
+}
+
+/**
+ * The cluster refuses to promote a learner that has less than nine tenths of the log. A few entries
+ * are always on their way.
+ */
+function hasCaughtUp(lines: readonly MemberOverview[], id: string | undefined): boolean {
+  const ahead = Math.max(...lines.map((m) => m.status?.raftIndex ?? 0));
+  return (lines.find((m) => m.id === id)?.status?.raftIndex ?? 0) >= 0.9 * ahead - 100;
+}
+
+/**
+ * Without a majority nobody can log in, so members refuse to tell their state. Their metrics still
+ * show whether they know a leader.
+ */
+function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
+  const told = facts.visits.flatMap(({ endpoint, metrics }) => {
+    const leader = metrics?.sum('etcd_server_has_leader');
+    // A learner names its last leader for ever.
+    const isLearner = (metrics?.sum('etcd_server_is_learner') ?? 0) > 0;
+    return leader === undefined || isLearner ? [] : [{ endpoint, leader }];
+  });
+  if (met.length > 0 || told.length === 0 || told.some(({ leader }) => leader > 0)) return;
+  yield {
+    id: 'no-leader',
+    severity: 'critical',
+    endpoint: told[0]?.endpoint,
+    what: `${told.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
+    remedy: leaderElsewhereRemedy,
+  };
+}
+
+/** Text and remedy for two members that have no connection with each other. */
+function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [what: string, remedy: string] {
+  const urlOf = (id: bigint): string => quoteIfUnprintable(argumentToBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
+  // Without these, the others are enough, but none of them reaches a majority.
+  const { members } = c.health;
+  const needed = members.filter(
+    ({ id, takesPart }) =>
+      takesPart === true && id !== a && id !== b && faultTolerance(members.map((m) => (m.id === id ? { ...m, takesPart: false } : m))) < 0,
+  );
+  const names = needed.map((m) => c.nameOf(m.id)).join(' or ');
+  return [
+    `${c.nameOf(a)} (${urlOf(a)}) and ${c.nameOf(b)} (${urlOf(b)}) have no connection with each other${names === '' ? '' : `: without ${names}, nothing can be written`}`,
+    `let each reach the peer URL of the other: see to firewalls, routes and names. On the machine of ${c.nameOf(a)}, this has to answer: curl -k ${urlOf(b)}/version; on that of ${c.nameOf(b)}: curl -k ${urlOf(a)}/version`,
+  ];
+}
+
+/** The member with the smallest quota stops the writes of all. */
+function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
+  const known = c.lines().flatMap(({ id, status }) => (status === undefined || status.quota <= 0 ? [] : [{ id, quota: status.quota }]));
+  const largest = Math.max(...known.map((m) => m.quota));
+  for (const { id, quota } of known.filter((m) => m.quota < largest))
+    yield {
+      id: 'quotas-differ',
+      severity: 'warning',
+      member: id,
+      what: `${c.nameOf(BigInt(`0x${id}`))} has a smaller quota (${humanBytes(quota)}) than other members (${humanBytes(largest)}): all writes stop when it is reached`,
+      remedy: `restart it with --quota-backend-bytes=${largest}`,
+    };
+}
+
+function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
+  // An etcd raises the alarm as soon as a write would exceed its quota, so it may never reach it.
+  const hasAlarm = (m: MemberOverview): boolean => c.facts.alarms.some((a) => a.alarm === 1 && a.memberID.toString(16) === m.id);
+  const isFull = (m: MemberOverview): boolean =>
+    m.status !== undefined && m.status.quota > 0 && m.status.dbSize >= m.status.quota * (hasAlarm(m) ? quotaWarningRatio : 1);
+  const learners = c.lines().filter((m) => m.learner && isFull(m));
+  const first = learners.map((m) => `${c.command(`member remove ${m.id}`)}; `).join('');
+  const names = learners.map((m) => c.nameOf(BigInt(`0x${m.id}`))).join(', ');
+  const why =
+    learners.length === 0
+      ? ''
+      : `this removes ${names}: a full learner refuses to defrag, and raises the alarm again. Let it join anew with an empty data directory  # `;
+  return {
+    id: 'no-space',
+    severity: 'critical',
+    member: id.toString(16),
+    what: `${c.nameOf(id)} has no space left: the cluster takes no writes`,
+    remedy: `${first}${c.freeSpaceCommand()} && ${c.command('alarm disarm')}  # ${why}${fullDatabaseRemedy}`,
+  };
+}
+
+const corruptRowText =
+  'a row is damaged on the disk of the member: its key, or an earlier version of it, cannot be read. All others are served';
+const corruptRowRemedy =
+  "see to the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
+
+/** A damaged row outlives its alarm, which anybody can clear. */
+function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
+  if (facts.isDamaged === true && !facts.alarms.some(({ alarm }) => alarm !== 1))
+    yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
+}
+
+/**
+ * When the data of members differs, the alarm is raised for member 0, since nobody knows whose data
+ * is wrong.
+ */
+function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
+  const about = { id: 'corrupt', severity: 'critical', member: id.toString(16) } as const;
+  const disarm = c.command('alarm disarm');
+  if (c.facts.isDamaged === true) return { ...about, what: corruptRowText, remedy: `${corruptRowRemedy}; then ${disarm}` };
+  if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
+    return {
+      ...about,
+      what: 'the alarm CORRUPT is on: a row is damaged on the disk, or the data differed while there were other members',
+      remedy: `see the log of the member. If it names a damaged row: docs/runbooks/damaged-data.md; if not, take a snapshot, see that the data is right, and then: ${disarm}`,
+    };
+  if (c.facts.members?.length === 1)
+    return {
+      ...about,
+      what: 'the alarm CORRUPT is still on, and the cluster may refuse writes, though all data can be read: it differed while there were other members, or a damaged row was left out since',
+      remedy: `${disarm}  # when you have taken a snapshot, and seen that the data is right: no other member is left to compare it with`,
+    };
+  const compare = c.commandAt('endpoint hashkv');
+  if (id === 0n)
+    return {
+      ...about,
+      what: 'the members do not hold the same data, and could not tell whose is wrong',
+      remedy: `${compare}  # shows who differs. Take a snapshot of each before anything else, then replace the one that is wrong`,
+    };
+  return {
+    ...about,
+    what: `${c.nameOf(id)} holds other data than the others`,
+    remedy: `${compare}  # shows it. Take a snapshot of it, then member remove ${id.toString(16)} and let it join with an empty data directory; then alarm disarm`,
+  };
+}
+
+/**
+ * The alarm remains after its member has gone: one that was removed, or one of the cluster from
+ * which a backup was made.
+ */
+function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
+  return {
+    id: 'corrupt',
+    severity: 'critical',
+    member: id.toString(16),
+    what: `the alarm of a member that is not there any more, ${id.toString(16)}, is still on: the cluster takes no writes`,
+    remedy: c.command('alarm disarm'),
+  };
+}
+
+function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
+  const members = c.facts.members ?? [];
+  const voters = members.filter((m) => !m.isLearner).length;
+  const gone = c.health.members.find((m) => !m.learner && m.presence === 'gone');
+  // Without a leader, no member can be added or removed.
+  if (voters > 0 && voters % 2 === 0 && (c.health.leader !== 0n || c.met.length === 0))
+    yield {
+      id: 'even-voters',
+      severity: 'warning',
+      what: `${voters} voters bear the loss of no more members than ${voters - 1} would`,
+      remedy:
+        gone !== undefined && c.health.leader !== 0n && c.health.spare >= 0
+          ? `${c.command(`member remove ${gone.id.toString(16)}`)}  # ${c.nameOf(gone.id)} is gone; or start it again with its data`
+          : 'start one more with server --join: it has no vote until it has caught up',
+    };
+  for (const { ID, clientURLs } of members)
+    if (clientURLs.length === 0 && c.presenceOf(ID)?.takesPart === true)
+      yield {
+        id: 'unstarted',
+        severity: 'warning',
+        member: ID.toString(16),
+        what: `${c.nameOf(ID)} is joining: it runs, and has not caught up with the others yet`,
+        remedy: 'wait until it has; its log tells how far it is, or what hinders it',
+      };
+  const names = members.map((m) => m.name).filter((name) => name !== '');
+  const twice = new Set(names.filter((name, i) => names.indexOf(name) !== i));
+  for (const name of twice) {
+    const same = members.filter((m) => m.name === name);
+    yield {
+      id: 'same-name',
+      severity: 'warning',
+      what: `${same.length} members have the name ${c.nameOf(same[0]?.ID ?? 0n)}: ${same.map((m) => m.ID.toString(16)).join(', ')}`,
+      remedy: 'start each with a --name of its own',
+    };
+  }
+  const clusters = new Set(c.met.map(({ status }) => status.header?.clusterId.toString(16)));
+  if (clusters.size > 1)
+    yield {
+      id: 'two-clusters',
+      severity: 'critical',
+      what: `the endpoints belong to ${clusters.size} clusters: ${[...clusters].join(', ')}`,
+      remedy:
+        'give the endpoints of one cluster; members that should be one were started with different --initial-cluster or --initial-cluster-token',
+    };
+  else yield* checkDivergedMembers(c, members);
+  yield* checkDuplicateMembers(c);
+}
+
+/**
+ * Finds processes that answer as one member. Members that were started with etcd's defaults, each on
+ * its own machine, have the same ids: together they look like one that is well.
+ */
+function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
+  for (const { id } of met) {
+    const places = new Map<number, string>();
+    for (const visit of facts.visits) {
+      // A gRPC proxy sends a member's status, and metrics of its own.
+      const started = memberIdFromMetrics(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
+      if (started !== undefined && !places.has(started)) places.set(started, visit.endpoint);
+    }
+    // Behind one address, a restart looks the same.
+    const endpoints = [...new Set(places.values())];
+    if (endpoints.length < 2) continue;
+    yield {
+      id: 'same-id',
+      severity: 'critical',
+      member: id.toString(16),
+      what: `${endpoints.map((endpoint) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each takes writes that the others never get`,
+      remedy:
+        'take a snapshot of each, go on with one, and let the others join it with empty data directories: server --join. They were started without --initial-cluster, or one has a copy of the data directory of the other',
+    };
+  }
+}
+
+/** The leader that a member knows: 0 when it knows none, undefined when it does not tell. */
+function reportedLeader(visit: EndpointProbe): bigint | undefined {
+  if (reportsHavingLeader(visit) === false) return 0n;
+  const isLeader = (visit.metrics?.sum('etcd_server_is_leader') ?? 0) > 0;
+  return visit.status?.leader ?? (isLeader ? observedMemberId(visit) : undefined);
+}
+
+/**
+ * Finds endpoints whose members are none of this cluster, although they have its id: those that were
+ * removed while they were cut off, and those that were rescued or forced to go on alone, each for
+ * itself.
+ */
+function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[]): Generator<DoctorFinding, void> {
+  const isMember = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
+  const seen = facts.visits.flatMap((visit) => {
+    const id = observedMemberId(visit);
+    return id === undefined ? [] : [{ id, endpoint: visit.endpoint, where: quoteIfUnprintable(argumentToBytes(visit.endpoint)), leader: reportedLeader(visit) }];
+  });
+  const known = seen.find(({ leader }) => isMember(leader));
+  if (known === undefined) return;
+  const other = seen.find(({ leader }) => leader !== undefined && leader !== 0n && !isMember(leader));
+  if (other !== undefined)
+    yield {
+      id: 'two-clusters',
+      severity: 'critical',
+      endpoint: other.endpoint,
+      what: `${known.where} and ${other.where} have different leaders, and do not know each other: each takes writes that the other never gets`,
+      remedy:
+        'give the endpoints of one cluster. If they were one, and each was rescued or forced to go on alone: take a snapshot of both, go on with one, and let the other join it with an empty data directory',
+    };
+  for (const { id, where, endpoint, leader } of seen)
+    if (leader === 0n && !isMember(id))
+      yield {
+        id: 'cut-off',
+        severity: 'warning',
+        endpoint,
+        what: `${where} is no member of the cluster that ${known.where} belongs to, and knows no leader: clients may read old data there`,
+        remedy:
+          'if it was removed from this cluster, stop it, and take it out of the endpoints that clients use; if it belongs to another one, ask that alone',
+      };
+}
+
+/** The downgrade that is under way. */
+const findActiveDowngrade = (c: RuleContext): DowngradeInfo | undefined =>
+  c.met.find(({ status }) => status.downgradeInfo?.enabled === true)?.status.downgradeInfo;
+
+function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
+  const under = findActiveDowngrade(c);
+  if (under !== undefined)
+    yield {
+      id: 'downgrade',
+      severity: 'warning',
+      what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is under way`,
+      remedy: `${c.command('downgrade cancel')}  # gives it up; or start each member with that version`,
+    };
+  for (const { id, name, status } of c.met) {
+    const { version } = status;
+    const about = { member: id.toString(16), remedy: `upgrade, one minor version at a time; ${majorMinorVersion(etcdServerVersion)} is current` };
+    if (compareVersions(version, corruptingReleases.from) >= 0 && compareVersions(version, corruptingReleases.before) < 0)
+      yield {
+        ...about,
+        id: 'version-corrupts',
+        severity: 'critical',
+        what: `${name} runs ${version}, which can lose the agreement of data in a crash`,
+      };
+    else if (compareVersions(version, oldestSupportedVersion) < 0)
+      yield { ...about, id: 'version-old', severity: 'warning', what: `${name} runs ${version}, which gets no corrections any more` };
+  }
+}
+
+function* checkDataHashes(c: RuleContext): Generator<DoctorFinding, void> {
+  // Another cluster has other data; `two-clusters` tells of it.
+  const isOfCluster = (id: bigint): boolean =>
+    c.health.members.length === 0 || c.health.members.some((m) => m.id === id && !leadsOwnCluster(m));
+  const found = c.facts.hashes.filter((h) => isOfCluster(h.member));
+  for (const comparable of new Set(found.map((h) => h.comparable))) {
+    const same = found.filter((h) => h.comparable === comparable);
+    if (new Set(same.map((h) => h.hash)).size < 2) continue;
+    yield {
+      id: 'different-data',
+      severity: 'critical',
+      what: `members hold different data: ${same.map((h) => `${c.nameOf(h.member)} ${h.hash}`).join(', ')}`,
+      remedy: `${c.commandAt('endpoint hashkv')}  # shows it again. Take a snapshot of each before anything else, then replace the one that is wrong`,
+    };
+  }
+}
+
+function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
+  const { authEnabled, users: defined, ownCertificate } = c.facts;
+  if (authEnabled !== false) return;
+  const addRoot = c.facts.hasRoot === true ? '' : `${c.command('user add root')} && `;
+  // Asks first on a terminal: pasted without a thought, it would lock out all clients.
+  const enable = `${addRoot}${c.command('auth enable --confirm')}  # from then on everybody without a user is refused`;
+  if (defined > 0)
+    yield {
+      id: 'auth-forgotten',
+      severity: 'warning',
+      what: `${pluralizeCount(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but nobody is asked who they are`,
+      remedy: enable,
+    };
+  const open = c.met.find(({ visit }) => !isLoopback(visit.host));
+  if (open !== undefined && ownCertificate === undefined)
+    yield {
+      id: 'open-to-all',
+      severity: 'warning',
+      endpoint: open.visit.endpoint,
+      what: 'everybody who reaches the members can read and change all keys: they ask neither for a user nor for a certificate',
+      remedy: `${enable}; or start the members with --client-cert-auth`,
+    };
+}

@@ -1,0 +1,154 @@
+/** Findings from the members' metrics: leadership, disk, network, descriptors, history. */
+import { humanBytes } from '../../base/text/human-bytes.ts';
+import type { ScrapedMetrics } from '../../client/health/metrics-text.ts';
+import { metricsIfSameMember } from '../../client/health/observation.ts';
+import type { RuleContext, DoctorFinding, RespondingMember } from './rule-context.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { type DiskLatencyLimits, detectSlowDisk } from './latency.ts';
+
+/**
+ * From the first value on, in seconds, leaders are lost; from the second one on, clients time out.
+ */
+export const diskLatencyThresholds: readonly (DiskLatencyLimits & Pick<DoctorFinding, 'id' | 'remedy'> & { readonly verb: string })[] = [
+  {
+    id: 'slow-disk',
+    name: 'etcd_disk_wal_fsync_duration_seconds',
+    verb: 'syncs its log',
+    warning: 0.1,
+    critical: 1,
+    remedy: 'give it a disk of its own, an SSD: `check perf` measures what it bears',
+  },
+  {
+    id: 'slow-commits',
+    name: 'etcd_disk_backend_commit_duration_seconds',
+    verb: 'commits its database',
+    warning: 0.25,
+    critical: 2.5,
+    remedy: 'give it a faster disk, or less to do',
+  },
+];
+/** The same for a message to other members and back, ms. */
+const roundTripMs = { warning: 150, critical: 1000 };
+
+/**
+ * Number of leader changes, and of late heartbeats of a leader, that indicates a problem: since the start of a
+ * member, and per hour of that time; or while `doctor` watches.
+ */
+const leaderChanges = { least: 5, perHour: 1, now: 2 };
+const lateHeartbeats = { least: 20, perHour: 60, now: 2 };
+/**
+ * The counters run since the start of a member, so after weeks they would still show that one night was
+ * bad. Those of a member that has run for longer, in hours, count only while they rise.
+ */
+const recentHours = 24;
+const descriptorShare = 0.8;
+/** Free space on a disk: a member reserves 64 MiB at a time for its log, and as much again for its store. */
+const freeBytes = { warning: 512 * 2 ** 20, critical: 128 * 2 ** 20 };
+/** Number of stored revisions, in all and per key, that is worth a warning. */
+const history = { least: 100_000, perKey: 10 };
+
+export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, void> {
+  for (const met of c.met) {
+    const metrics = metricsIfSameMember(met.visit);
+    const about = { member: met.id.toString(16) };
+    yield* checkLatency(c, met, about);
+    if (metrics === undefined) continue;
+    yield* checkEventRates(c, met, metrics, about);
+    const used = (metrics.sum('process_open_fds') ?? 0) / (metrics.sum('process_max_fds') ?? Infinity);
+    if (used > descriptorShare)
+      yield {
+        ...about,
+        id: 'descriptors',
+        severity: 'warning',
+        what: `${met.name} has used ${Math.round(100 * used)} % of the files and connections that it may open`,
+        remedy: 'raise the limit: LimitNOFILE= of its systemd unit, or ulimit -n',
+      };
+    const free = metrics.sum('tsetcd_disk_free_bytes') ?? Infinity;
+    if (free < freeBytes.warning)
+      yield {
+        ...about,
+        id: 'disk-space',
+        severity: free < freeBytes.critical ? 'critical' : 'warning',
+        what: `${met.name} has ${humanBytes(free)} left on its disk, and stops when that is full`,
+        remedy: 'remove other files there, or give it a larger disk',
+      };
+    yield* checkRevisionCount(c, met, metrics, about);
+  }
+}
+
+type FindingSubject = Pick<DoctorFinding, 'member'>;
+
+function* checkLatency({ facts }: RuleContext, { id, name, status }: RespondingMember, about: FindingSubject): Generator<DoctorFinding, void> {
+  const pace = facts.paces?.find((p) => p.member === id);
+  if (pace === undefined) return;
+  for (const { verb, remedy, id: kind, ...limits } of diskLatencyThresholds) {
+    const found = detectSlowDisk(pace, limits);
+    if (found?.isSure !== true) continue;
+    const { severity, times, of, seconds } = found;
+    const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more, ${times} of ${of} times`;
+    yield { ...about, id: kind, severity, what, remedy };
+  }
+  // A follower asks the leader, which asks the others: two ways there and back.
+  const tripMs = (pace.majorityMs ?? 0) / (status.leader === id ? 1 : 2);
+  if (tripMs > roundTripMs.warning)
+    yield {
+      ...about,
+      id: 'slow-network',
+      severity: tripMs > roundTripMs.critical ? 'critical' : 'warning',
+      what: `${name} reaches the others slowly: just now it took ${Math.round(tripMs)} ms there and back`,
+      remedy: 'see to the network between the members, or raise --heartbeat-interval and --election-timeout',
+    };
+}
+
+function* checkEventRates({ facts }: RuleContext, { id, name }: RespondingMember, metrics: ScrapedMetrics, about: FindingSubject): Generator<DoctorFinding, void> {
+  const startedMs = 1000 * (metrics.sum('process_start_time_seconds') ?? NaN);
+  const hours = Math.max(0, facts.nowMs - startedMs) / 3_600_000;
+  const pace = facts.paces?.find((p) => p.member === id);
+  /** Such as `5 times in 4.0 hours`; undefined when that is not often. */
+  const timesOf = (counter: string, { least, perHour, now }: typeof leaderChanges): string | undefined => {
+    const times = metrics.sum(counter) ?? 0;
+    const since = hours < 1 ? pluralizeCount(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;
+    if (hours <= recentHours) return times >= least && times > hours * perHour ? `${times} times in ${since}` : undefined;
+    const risen = (pace?.metrics?.sum(counter) ?? 0) - (pace?.before?.sum(counter) ?? Infinity);
+    return risen >= now ? `${risen} times just now` : undefined;
+  };
+  const lastHour = metrics.sum('tsetcd_leader_changes_last_hour');
+  const changes =
+    lastHour === undefined
+      ? timesOf('etcd_server_leader_changes_seen_total', leaderChanges)
+      : lastHour >= leaderChanges.least
+        ? `${lastHour} times in the last hour`
+        : undefined;
+  if (changes !== undefined)
+    yield {
+      ...about,
+      id: 'leader-changes',
+      severity: 'warning',
+      what: `${name} has seen the leader change ${changes}`,
+      remedy: 'see to disks and network of the members, or raise --heartbeat-interval and --election-timeout',
+    };
+  const late = timesOf('etcd_server_heartbeat_send_failures_total', lateHeartbeats);
+  if (late !== undefined)
+    yield {
+      ...about,
+      id: 'late-heartbeats',
+      severity: 'warning',
+      what: `${name} has sent its heartbeats late ${late}`,
+      remedy: 'its disk or its processor is overloaded: give it more, or raise --heartbeat-interval and --election-timeout',
+    };
+}
+
+function* checkRevisionCount(c: RuleContext, { id, name, status }: RespondingMember, metrics: ScrapedMetrics, about: FindingSubject): Generator<DoctorFinding, void> {
+  const compacted = metrics.sum('etcd_debugging_mvcc_compact_revision');
+  const keys = metrics.sum('etcd_debugging_mvcc_keys_total');
+  if (compacted === undefined || keys === undefined) return;
+  const kept = (status.header?.revision ?? 0) - Math.max(0, compacted);
+  if (kept < history.least || kept < keys * history.perKey) return;
+  yield {
+    ...about,
+    id: 'history',
+    severity: 'warning',
+    what: `${name} keeps ${kept} old revisions for ${keys} keys`,
+    remedy: `${c.freeSpaceCommand(id)}  # and have it done regularly: --auto-compaction-retention=1h`,
+  };
+}

@@ -1,0 +1,176 @@
+/**
+ * Common code for the rules of `doctor`: the facts sorted by member, and the commands for remedies.
+ */
+import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
+import type { MemberOverview } from '../../client/health/cluster-health.ts';
+import { parseEndpoint } from '../../client/options.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import type { MemberPresence } from '../../client/health/presence.ts';
+import { canonicalEndpointAddress, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
+import { type ClusterHealth, computeClusterHealth } from '../../client/health/cluster-check.ts';
+import type { DoctorFacts } from './facts.ts';
+import { probesWithLatestMetrics } from './latency.ts';
+import { formatRemedyCommand } from '../../commands/cluster/remedy-command.ts';
+
+export type FindingSeverity = 'warning' | 'critical';
+
+export interface DoctorFinding {
+  readonly id: string;
+  readonly severity: FindingSeverity;
+  /** The member's id, hexadecimal. */
+  readonly member?: string | undefined;
+  readonly endpoint?: string | undefined;
+  readonly what: string;
+  readonly remedy: string;
+}
+
+/** A member that answered, and its endpoint. */
+export interface RespondingMember {
+  readonly id: bigint;
+  readonly name: string;
+  readonly visit: EndpointProbe;
+  readonly status: StatusResponse;
+}
+
+export class RuleContext {
+  readonly facts: DoctorFacts;
+  readonly met: readonly RespondingMember[];
+  readonly health: ClusterHealth;
+  readonly revision: number;
+  readonly #program: string;
+
+  constructor(facts: DoctorFacts, program: string) {
+    this.facts = facts;
+    this.#program = program;
+    const met = new Map<bigint, RespondingMember>();
+    for (const visit of facts.visits) {
+      const id = visit.status?.header?.memberId;
+      if (id !== undefined && visit.status !== undefined && !met.has(id))
+        met.set(id, { id, name: this.nameOf(id), visit, status: visit.status });
+    }
+    this.met = [...met.values()];
+    const members = facts.members ?? this.met.map(({ id, status, visit }) => memberFromStatus(id, status, visit));
+    this.health = computeClusterHealth(members, facts.visits, facts.knocks ?? [], probesWithLatestMetrics(facts.visits, facts.paces ?? []));
+    this.revision = Math.max(0, ...this.met.map(({ status }) => status.header?.revision ?? 0));
+  }
+
+  nameOf(id: bigint): string {
+    const name = this.facts.members?.find((m) => m.ID === id)?.name ?? '';
+    return name === '' ? `member ${id.toString(16)}` : quoteIfUnprintable(argumentToBytes(name));
+  }
+
+  presenceOf(id: bigint): MemberPresence | undefined {
+    return this.health.members.find((m) => m.id === id);
+  }
+
+  isPresent(id: bigint): boolean {
+    return this.met.some((m) => m.id === id);
+  }
+
+  isLearner(id: bigint | undefined): boolean {
+    return this.met.some((m) => m.id === id && m.status.isLearner);
+  }
+
+  /**
+   * The members that advertise a visited endpoint; several, if it is that of a load balancer, or
+   * etcd's default.
+   */
+  membersAdvertising({ address }: EndpointProbe): readonly Member[] {
+    return (this.facts.members ?? []).filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address));
+  }
+
+  /** The visit in which the member answered at a URL that it alone advertises. */
+  probeAtAdvertisedUrl(id: bigint): EndpointProbe | undefined {
+    return this.facts.visits.find((v) => {
+      const [owner, another] = this.membersAdvertising(v);
+      return v.status?.header?.memberId === id && owner?.ID === id && another === undefined;
+    });
+  }
+
+  /**
+   * A command to paste, for the whole cluster. A learner refuses most commands, and a member that is
+   * cut off holds them back: so the endpoints are named if `doctor` was called with such ones.
+   */
+  command(words: string): string {
+    const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
+    const given = this.met.filter(({ visit }) => visit.given);
+    const isGivenFit = fit.some((m) => given.includes(m)) && given.every(({ status }) => status.leader !== 0n);
+    if (this.facts.called !== undefined && (isGivenFit || fit.length === 0)) return this.#formatCommand(words, undefined);
+    return this.#formatCommand(words, fit.length === 0 ? this.#voterEndpoints() : fit.map((m) => m.visit.endpoint));
+  }
+
+  /** A command to paste, for one member or all voters that answered. */
+  commandAt(words: string, at?: bigint): string {
+    const wanted = at === undefined ? this.#voterEndpoints() : this.met.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
+    const given = this.facts.visits.filter((v) => v.given).map((v) => v.endpoint);
+    const isSame = wanted.length === given.length && wanted.every((endpoint) => given.includes(endpoint));
+    return this.#formatCommand(words, isSame && this.facts.called !== undefined ? undefined : wanted);
+  }
+
+  /** Where this member answers, and no other: the given endpoint may be that of a load balancer. */
+  #exclusiveEndpoint({ id, visit }: RespondingMember): string {
+    return (this.health.members.length > 1 ? (this.probeAtAdvertisedUrl(id) ?? visit) : visit).endpoint;
+  }
+
+  /** The endpoints of all voters that answered; if none did, the given ones. */
+  #voterEndpoints(): string[] {
+    const voters = this.met.filter(({ status }) => !status.isLearner).map((m) => this.#exclusiveEndpoint(m));
+    return voters.length === 0 ? this.facts.visits.filter((v) => v.given).map((v) => v.endpoint) : voters;
+  }
+
+  #formatCommand(words: string, endpoints: readonly string[] | undefined): string {
+    return formatRemedyCommand(this.#program, words, this.facts.called ?? { flags: [], byVariable: false }, endpoints);
+  }
+
+  /**
+   * The command that frees the space of old revisions. If there are none, the compaction is
+   * refused, which does no harm. Without `--physical`, the rows would still be there when the
+   * database is rewritten. A learner refuses to rewrite its own.
+   */
+  freeSpaceCommand(at?: bigint): string {
+    const compact = this.command(`compaction ${this.revision} --physical`);
+    return this.isLearner(at) ? compact : `${compact}; ${this.commandAt('defrag', at)}`;
+  }
+
+  /** The members in the form that `diagnoseClusterHealth` needs. */
+  lines(): MemberOverview[] {
+    return this.health.members.map((m): MemberOverview => {
+      const met = this.met.find(({ id }) => id === m.id);
+      const known = this.facts.members?.find(({ ID }) => ID === m.id);
+      return {
+        id: m.id.toString(16),
+        name: m.name,
+        peerUrls: known?.peerURLs ?? [],
+        clientUrls: known?.clientURLs ?? (met === undefined ? [] : [met.visit.endpoint]),
+        learner: m.learner,
+        status: met === undefined ? undefined : statusLine(met),
+        presence: m.presence,
+        takesPart: m.takesPart,
+        apartFrom: m.apartFrom?.map((id) => id.toString(16)),
+        unreachable: m.why,
+      };
+    });
+  }
+}
+
+/** A member that answered, for when nobody could list the members. */
+function memberFromStatus(ID: bigint, { isLearner }: StatusResponse, { endpoint }: EndpointProbe): Member {
+  return { ID, name: '', peerURLs: [], clientURLs: [endpoint], isLearner };
+}
+
+/** Releases before 3.6 report their quota only in the metrics. */
+function statusLine({ status: s, visit }: RespondingMember): MemberOverview['status'] {
+  return {
+    version: s.version,
+    storageVersion: s.storageVersion,
+    dbSize: s.dbSize,
+    dbSizeInUse: s.dbSizeInUse,
+    quota: s.dbSizeQuota > 0 ? s.dbSizeQuota : (visit.metrics?.sum('etcd_server_quota_backend_bytes') ?? 0),
+    leader: s.leader === 0n ? '' : s.leader.toString(16),
+    raftTerm: s.raftTerm,
+    raftIndex: s.raftIndex,
+    appliedIndex: s.raftAppliedIndex,
+    errors: s.errors,
+    tookMs: 0,
+  };
+}

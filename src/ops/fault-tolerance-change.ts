@@ -1,0 +1,79 @@
+/**
+ * Computes how a change of the membership affects the number of voters that may fail. Shown before
+ * members are added, promoted, removed or replaced.
+ */
+import type { Member } from '../api/gen/etcdserverpb.ts';
+import { faultTolerance, type QuorumParticipant } from '../client/health/fault-tolerance.ts';
+import type { MemberPresence } from '../client/health/presence.ts';
+import { type ClusterHealth, checkCluster } from '../client/health/cluster-check.ts';
+import { clientOptionsFromFlags } from '../commands/cli/client-options.ts';
+import type { CommandInvocation } from '../commands/cli/invocation.ts';
+
+/** How long to wait for the answer of one member, ms. */
+const probeMs = 3000;
+/**
+ * How long a member may have no leader, or no connection with the others, although nothing is wrong
+ * with it, ms: during an election, or on a busy machine.
+ */
+export const electionGraceMs = 3000;
+
+export interface FaultToleranceChange {
+  /** Text with the number of members that may fail, now and afterwards. */
+  readonly text: string;
+  readonly isWorse: boolean;
+  /** Whether the cluster can no longer write afterwards. */
+  readonly stops: boolean;
+}
+
+/**
+ * Finds out which of the listed members are running, and who else answers at the endpoints.
+ * @param withYoung  reports a missing connection also for members that were just started
+ */
+export async function probeClusterHealth(inv: CommandInvocation, members: readonly Member[], clusterId: bigint, withYoung = false): Promise<ClusterHealth> {
+  const options = await clientOptionsFromFlags(inv.flags);
+  const { endpoints } = await inv.client();
+  return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
+}
+
+/** The same, without others. */
+export const probeMemberPresence = async (...of: Parameters<typeof probeClusterHealth>): Promise<readonly MemberPresence[]> =>
+  (await probeClusterHealth(...of)).members;
+
+/**
+ * The members whose missing connection with `next` would cost the cluster a spare voter when `next`
+ * takes the place of `old`; none if it may do that, as when `old` has no connection with them either.
+ */
+export function peersMissingFromSuccessor(next: MemberPresence, old: bigint, present: readonly MemberPresence[]): readonly MemberPresence[] {
+  const others = present.filter((m) => m.id !== next.id && m.id !== old);
+  const voter = { learner: false, takesPart: true };
+  const now = faultTolerance(present.filter((m) => m.id !== next.id));
+  const after = faultTolerance([...others, { ...voter, id: next.id, apartFrom: next.apartFrom }]);
+  if (after >= Math.min(now, faultTolerance([...others, voter]))) return [];
+  return others.filter((m) => next.apartFrom?.includes(m.id) === true);
+}
+
+const votersOf = (members: readonly QuorumParticipant[]): readonly QuorumParticipant[] => members.filter((m) => !m.learner);
+
+/**
+ * @param members  of a cluster that has just answered, so that a majority runs, even if fewer can
+ * be reached from here
+ * @param then  the members after the change
+ */
+export function computeFaultToleranceChange(members: readonly QuorumParticipant[], changed: readonly QuorumParticipant[], then = 'afterwards'): FaultToleranceChange {
+  const seen = faultTolerance(members);
+  const unknown = (list: readonly QuorumParticipant[]): number => votersOf(list).filter((m) => m.takesPart === undefined).length;
+  const unseen = Math.min(Math.max(0, -seen), unknown(members));
+  // A removed member whose state is unknown counts as running.
+  const left = Math.max(0, unseen - Math.max(0, unknown(members) - unknown(changed)));
+  const [now, after] = [Math.max(0, seen), faultTolerance(changed) + left];
+  const [voters, votersThen] = [votersOf(members).length, votersOf(changed).length];
+  const may = `${now} of ${voters} voters may fail now`;
+  // With a single voter, the state of others does not matter; with two, both are needed.
+  const losesFreedom = voters === 1 && votersThen === 2;
+  const isApart = votersOf(changed).filter((m) => m.takesPart === true).length > votersThen / 2;
+  const thenText =
+    after < 0
+      ? `nothing can be written ${then}: ${isApart ? `the ${votersThen} voters do not reach each other` : `too few of ${votersThen} voters take part`}`
+      : `${after} of ${votersThen} ${then}${losesFreedom ? ', when both are needed to write' : ''}`;
+  return { text: `${may}, ${thenText}`, isWorse: after < now || losesFreedom, stops: after < 0 };
+}

@@ -1,0 +1,435 @@
+/**
+ * `tsetcd server --join`: joins a running cluster in one step. The cluster adds the member as a
+ * learner, which does not count towards the majority. The member starts, and gets its vote when it
+ * has caught up. Each step first checks the present state, so that the same command line continues
+ * after an interruption.
+ */
+import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
+import { Cluster, Maintenance } from '../../api/gen/methods.ts';
+import { Code, errors, RpcError, type Status } from '../../api/status.ts';
+import { type Log, silentLog } from '../../base/log.ts';
+import { compareMinorVersions, etcdServerVersion } from '../../base/version.ts';
+import { Client } from '../../client/client.ts';
+import { type EtcdError, etcdErrorName } from '../../client/errors.ts';
+import { isForwardedPromoteError } from '../../client/forwarded-promote-error.ts';
+import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
+import { RealClock } from '../../host/real-clock.ts';
+import type { ServerConfig } from '../../server/config/config.ts';
+import type { JoinConfig } from '../../server/config/join.ts';
+import { formatIdAsHex } from '../../server/membership/ids.ts';
+import { checkJoinableClusterVersion, type RemoteClusterSource } from '../../server/membership/remote-cluster.ts';
+import { createRemoteClusterClient } from '../../server/peer/peer-network.ts';
+import type { RunningServer } from '../../server/server.ts';
+import { openPeerTls, openClientTls, reservePorts } from '../../server/start/listeners.ts';
+import type { CleanupStack } from '../../server/start/cleanup-stack.ts';
+import { joinClientOptions } from '../../commands/server/join-client.ts';
+import { JoinError } from './join-error.ts';
+import { checkJoinQuota } from './join-quota.ts';
+import { findMissingVoterConnection, type MemberParticipation } from './voter-connectivity.ts';
+
+/**
+ * How long to repeat a step that the cluster refuses for the same reason, ms. Members that have
+ * just connected need five seconds before they count as healthy.
+ */
+const retryTimeoutMs = 20_000;
+/** The same while another learner catches up, which may take long, ms. */
+const learnerMs = 15 * 60_000;
+const retryMs = 500;
+const callMs = 7000;
+const peerMs = 3000;
+/**
+ * Time limit for a member that already has its data, and only needs the addresses of others, ms.
+ */
+const memberListTimeoutMs = 2000;
+
+export interface JoinOptions {
+  readonly config: ServerConfig & { readonly join: JoinConfig };
+  readonly log: Log;
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+/**
+ * Returns the configuration with all members of the cluster, including this one.
+ * @throws JoinError when the cluster cannot add it now
+ */
+export async function joinCluster({ config, log, env }: JoinOptions): Promise<ServerConfig> {
+  const tls = await checkLocalPortsAndFiles(config);
+  const client = new Client(await joinClientOptions(config, env));
+  const clock = new RealClock();
+  try {
+    log.info('joining a running cluster', { endpoints: config.join.endpoints, 'advertise-peer-urls': config.initialAdvertisePeerUrls });
+    return await new ClusterJoiner(config, log, client, createRemoteClusterClient(config, clock, silentLog, tls)).run();
+  } finally {
+    client.close();
+  }
+}
+
+/**
+ * Asks the cluster for its present members, for a member whose own data may not contain them yet,
+ * or may belong to another cluster.
+ */
+export async function fetchCurrentMembership({ config, env }: JoinOptions): Promise<ServerConfig> {
+  let client: Client | undefined;
+  try {
+    client = new Client(await joinClientOptions(config, env));
+    const { members, header: found } = await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: memberListTimeoutMs });
+    // A gRPC proxy names no members, so it is as good as no answer.
+    if (isGrpcProxyMemberList(members)) return config;
+    return Object.freeze({ ...config, initialCluster: buildInitialCluster(config, members), join: { ...config.join, found } });
+  } catch (error) {
+    const isAway = !(error instanceof RpcError) || noResponseCodes.includes(error.code);
+    return isAway ? config : Object.freeze({ ...config, join: { ...config.join, found: { memberId: 0n, clusterId: 0n } } });
+  } finally {
+    client?.close();
+  }
+}
+
+/**
+ * Codes of calls that got no answer. All other codes are refusals, which only a running member can
+ * send.
+ */
+const noResponseCodes: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
+
+/** Checks ports and files first, so that the cluster does not get a member that cannot start. */
+async function checkLocalPortsAndFiles(config: ServerConfig): ReturnType<typeof openPeerTls> {
+  const undo: CleanupStack = [];
+  try {
+    await reservePorts(config, silentLog, undo);
+    await openClientTls(config, silentLog);
+    return await openPeerTls(config, silentLog);
+  } finally {
+    for (const close of undo.reverse()) await close();
+  }
+}
+
+/**
+ * Why the cluster does not add the member yet. Obstacles with the same `key` have the same cause.
+ */
+interface JoinBlocker {
+  readonly key: string;
+  readonly what: string;
+  readonly forMs?: number;
+}
+
+class ClusterJoiner {
+  readonly #config: JoinOptions['config'];
+  readonly #log: Log;
+  readonly #client: Client;
+  readonly #remote: RemoteClusterSource;
+  #isQuotaChecked = false;
+
+  constructor(config: JoinOptions['config'], log: Log, client: Client, remote: RemoteClusterSource) {
+    this.#config = config;
+    this.#log = log;
+    this.#client = client;
+    this.#remote = remote;
+  }
+
+  async run(): Promise<ServerConfig> {
+    let known: { readonly key: string; readonly since: number } | undefined;
+    for (;;) {
+      const found = await this.#step();
+      if (!('key' in found)) return found;
+      const now = performance.now();
+      if (known?.key !== found.key) {
+        this.#log.info('waiting for the cluster', { reason: found.what });
+        known = { key: found.key, since: now };
+      }
+      if (now - known.since > (found.forMs ?? retryTimeoutMs)) throw new JoinError(found.what);
+      await new Promise((resolve) => setTimeout(resolve, retryMs));
+    }
+  }
+
+  async #step(): Promise<ServerConfig | JoinBlocker> {
+    const { initialAdvertisePeerUrls: urls } = this.#config;
+    try {
+      const { header, members } = await this.#members();
+      if (isGrpcProxyMemberList(members))
+        throw new JoinError(
+          `a gRPC proxy answers at ${this.#config.join.endpoints.join(', ')}, and does not tell who the members are: give the client URL of a member`,
+        );
+      await this.#checkQuota();
+      const own = members.find((m) => sameUrls(m.peerURLs, urls));
+      const others = members.filter((m) => m !== own);
+      const view = await this.#remote.members(others.flatMap((m) => m.peerURLs).sort(), peerMs);
+      if (own === undefined) {
+        const obstacle = await this.#mayAdd(members, header?.clusterId ?? 0n, view);
+        if (obstacle !== undefined) return obstacle;
+        const { member } = await this.#client.call(Cluster.memberAdd, { peerURLs: [...urls], isLearner: true }, { timeoutMs: callMs });
+        this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
+        // The next check will find this member in the list.
+        return { key: 'added', what: 'its members do not know of this one yet' };
+      }
+      if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
+      // A starting member asks one of the others for the cluster's members, so that one must
+      // already know of the new member.
+      if (view === undefined || !view.members.some((m) => m.id === own.ID) || view.members.length !== members.length)
+        return { key: 'unknown', what: 'the other members do not know of this one yet, or do not answer at their peer URLs' };
+      return Object.freeze({ ...this.#config, initialCluster: buildInitialCluster(this.#config, members) });
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      return this.#classifyRefusal(error as EtcdError);
+    }
+  }
+
+  /**
+   * Lists the members of the cluster. If a cluster of one has added this member as its second
+   * voter, there is no leader until this member starts. Only in that case, the list that the first
+   * member knows is used: it cannot have changed since.
+   */
+  async #members(): Promise<MemberListResponse> {
+    try {
+      return await this.#client.call(Cluster.memberList, { linearizable: true }, { timeoutMs: callMs });
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      const known = await this.#client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: callMs }).catch(() => undefined);
+      const voters = known?.members.filter((m) => !m.isLearner) ?? [];
+      const isAwaited = voters.some(
+        (m) => m.name === '' && m.clientURLs.length === 0 && sameUrls(m.peerURLs, this.#config.initialAdvertisePeerUrls),
+      );
+      if (known === undefined || voters.length !== 2 || !isAwaited) throw error;
+      return known;
+    }
+  }
+
+  /** Skipped if the cluster does not report its status to this client. @throws JoinError if its data exceeds this member's quota */
+  async #checkQuota(): Promise<void> {
+    if (this.#isQuotaChecked) return;
+    const status = await this.#client.call(Maintenance.status, {}, { timeoutMs: callMs }).catch(() => undefined);
+    if (status === undefined) return;
+    this.#isQuotaChecked = true;
+    const problem = checkJoinQuota(this.#config.quotaBackendBytes, status);
+    if (problem?.kind === 'exceeded') throw new JoinError(problem.text);
+    if (problem !== undefined) this.#log.warn('joining with a smaller quota', { reason: problem.text });
+  }
+
+  /** Known reasons against adding a member now. @throws JoinError for reasons that will not pass */
+  async #mayAdd(
+    members: readonly Member[],
+    clusterId: bigint,
+    view: Awaited<ReturnType<RemoteClusterSource['members']>>,
+  ): Promise<JoinBlocker | undefined> {
+    const { name, initialAdvertisePeerUrls: urls, maxLearners } = this.#config;
+    const peerUrls = members.flatMap((m) => m.peerURLs).sort();
+    if (urls.some(isOwnMachine) && !peerUrls.every(isOwnMachine)) throw new JoinError(unreachableText(this.#config));
+    const namesake = members.find((m) => m.name === name);
+    if (namesake !== undefined)
+      throw new JoinError(
+        `the cluster has a member called ${JSON.stringify(name)} already, at ${namesake.peerURLs.join(',')}: give this one another --name; ` +
+          `if it takes the place of that one, first: tsetcd member remove ${formatIdAsHex(namesake.ID)}`,
+      );
+    const learners = members.filter((m) => m.isLearner && m.name !== '');
+    if (learners.length >= maxLearners) {
+      const answers = await Promise.all(learners.map((m) => this.#remote.version(m.peerURLs, peerMs)));
+      const away = learners.find((_, i) => answers[i] === undefined);
+      // One that does not run catches up with nothing, however long this one waits.
+      if (away !== undefined)
+        return {
+          key: `away ${away.ID}`,
+          what: `${away.name} is a learner, and gives no answer at ${away.peerURLs.join(',')}: start it again, or take it out with tsetcd member remove ${formatIdAsHex(away.ID)}`,
+        };
+      return {
+        key: 'learner',
+        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)} gives it its vote`,
+        forMs: learnerMs,
+      };
+    }
+    const unstarted = members.find((m) => m.name === '' && m.clientURLs.length === 0);
+    if (unstarted !== undefined)
+      return {
+        key: `unstarted ${unstarted.ID}`,
+        what:
+          `member ${formatIdAsHex(unstarted.ID)} at ${unstarted.peerURLs.join(',')} was added and has not started: ` +
+          `start it, or tsetcd member remove ${formatIdAsHex(unstarted.ID)}`,
+      };
+    if (view === undefined)
+      return {
+        key: 'peers',
+        what: `no member answers at its peer URL (${peerUrls.join(', ')}); they have to be reached from here, and tsetcd member update changes them`,
+      };
+    if (view.clusterId !== clusterId)
+      throw new JoinError(
+        `the peer URLs ${peerUrls.join(', ')} lead from here to another cluster than ${this.#config.join.endpoints.join(', ')}`,
+      );
+    return this.#checkVersion(peerUrls);
+  }
+
+  async #checkVersion(peerUrls: readonly string[]): Promise<JoinBlocker | undefined> {
+    const { cluster = 'not_decided' } = (await this.#remote.version(peerUrls, peerMs)) ?? {};
+    if (cluster === 'not_decided') return { key: 'version', what: 'its members have not agreed on a version yet' };
+    const tooOld = checkJoinableClusterVersion(cluster);
+    if (tooOld !== undefined) throw new JoinError(tooOld);
+    if (compareMinorVersions(cluster, etcdServerVersion) > 0 && !(await this.#remote.downgradeEnabled(peerUrls, peerMs)))
+      throw new JoinError(`the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: it takes one that is as new`);
+    return undefined;
+  }
+
+  /** @throws JoinError for a refusal that will not pass */
+  async #classifyRefusal(error: EtcdError): Promise<JoinBlocker> {
+    const reason = etcdErrorName(error.status);
+    const what = error.message.replace(/^etcdserver: /, '');
+    switch (reason) {
+      case 'tooManyLearners':
+        return { key: reason, what: 'another learner is catching up, and there may be only so many (--max-learners)', forMs: learnerMs };
+      case 'unhealthy':
+      case 'memberNotEnoughStarted':
+      case 'memberNotEnoughStartedUnknown':
+        return { key: reason, what: `one more failure could stop it (${what}). ${await this.#describeDownMembers()}` };
+      case 'userEmpty':
+      case 'userNotFound':
+      case 'permissionDenied':
+      case 'authFailed':
+      case 'invalidAuthToken':
+        throw new JoinError(
+          `the cluster has users, and adding a member takes one with the root role (${what}): --join-user NAME, and the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
+        );
+      case 'peerURLExist':
+        throw new JoinError(
+          `some of ${this.#config.initialAdvertisePeerUrls.join(', ')} belong to another member already: tsetcd member list shows it`,
+        );
+    }
+    // The port for other members speaks HTTP/1.
+    if (what.includes('protocol error'))
+      throw new JoinError(
+        `no member serves clients at ${this.#config.join.endpoints.join(', ')}: give a port of its --listen-client-urls, usually 2379 (${what})`,
+      );
+    if (
+      error.code === Code.Unavailable ||
+      error.code === Code.DeadlineExceeded ||
+      reason === 'notSupportedForLearner' ||
+      reason === 'notLeader'
+    )
+      return { key: 'away', what: `no answer from a cluster with a leader at ${this.#config.join.endpoints.join(', ')} (${what})` };
+    throw new JoinError(what);
+  }
+
+  async #describeDownMembers(): Promise<string> {
+    const { members } = await this.#client
+      .call(Cluster.memberList, { linearizable: false }, { timeoutMs: callMs })
+      .catch(() => ({ members: [] as Member[] }));
+    const answers = await Promise.all(members.map((m) => this.#remote.version(m.peerURLs, peerMs)));
+    const away = members.filter((_, i) => answers[i] === undefined);
+    if (away.length === 0) return 'All its members answer; they may have met only now.';
+    const names = away.map((m) => `${m.name === '' ? formatIdAsHex(m.ID) : m.name} (${m.peerURLs.join(',')})`);
+    return `No answer from ${names.join(', ')}: start it again, or take it out with tsetcd member remove ${formatIdAsHex(away[0]?.ID ?? 0n)}`;
+  }
+}
+
+const sameUrls = (a: readonly string[], b: readonly string[]): boolean => [...a].sort().join() === [...b].sort().join();
+
+const isOwnMachine = (url: string): boolean => /^(unixs?:|https?:\/\/(localhost|127\.[\d.]+|\[::1\]|0\.0\.0\.0|\[::\])(:|$))/.test(url);
+
+/**
+ * Peer URLs by name. Two other members may have the same name. Their names only have to differ
+ * here, so the second one is listed by its id.
+ */
+function buildInitialCluster(config: ServerConfig, members: readonly Member[]): ServerConfig['initialCluster'] {
+  const cluster = new Map([[config.name, config.initialAdvertisePeerUrls]]);
+  for (const m of members) {
+    if (sameUrls(m.peerURLs, config.initialAdvertisePeerUrls)) continue;
+    cluster.set(m.name === '' || cluster.has(m.name) ? formatIdAsHex(m.ID) : m.name, [...m.peerURLs].sort());
+  }
+  return cluster;
+}
+
+function missingDataMessage(own: Member, { dataDir }: ServerConfig): string {
+  const id = formatIdAsHex(own.ID);
+  return (
+    `member ${id} (${own.name}) has served at these peer URLs already, but there is no data in ${dataDir}: writes that it acknowledged could be lost. ` +
+    `Start it with its data, or take it out and start this one again: tsetcd member remove ${id}`
+  );
+}
+
+function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerConfig): string {
+  const port = /:(\d+)$/.exec(listenPeerUrls[0] ?? '')?.[1] ?? '2380';
+  return (
+    `the other members cannot reach this one at ${initialAdvertisePeerUrls.join(', ')}: ` +
+    `add --listen-peer-urls http://ADDRESS:${port} --listen-client-urls http://ADDRESS:2379 with an address of this machine, or 0.0.0.0 for all`
+  );
+}
+
+/** Refusals after which repeating the request is useless. */
+const permanentErrors: readonly Status[] = [errors.stopped, errors.memberNotFound, errors.memberNotLearner];
+
+/**
+ * How long a member must run before it becomes the second voter, ms. With two voters, both are
+ * needed. A second member that is only a trial, fails in its first minute or restarts repeatedly
+ * must not stop the first one.
+ */
+const secondVoterUptimeMs = 30_000;
+
+/** How long other members may take to connect with one that has started before a missing connection is reported, ms. */
+const connectMs = 3000;
+
+export interface SelfPromotionOptions {
+  /** How long to wait before it becomes the second voter, ms. */
+  readonly waitMs?: number;
+  /** Tells which members take part in the cluster. */
+  readonly present?: () => Promise<readonly MemberParticipation[] | undefined>;
+  /** The peer URLs in this member's settings. */
+  readonly advertised?: readonly string[];
+}
+
+/**
+ * Asks for this member's vote until it has it; the leader decides whether it has caught up. Needs
+ * no login, since members ask each other directly. First, all voters that run have to be connected with
+ * it, in both directions.
+ */
+export function requestPromotionToVoter({ member }: Pick<RunningServer, 'member'>, log: Log, options: SelfPromotionOptions = {}): void {
+  const { waitMs = secondVoterUptimeMs, present = () => Promise.resolve(undefined), advertised } = options;
+  if (!member.isLearner) return;
+  const began = performance.now();
+  let told = '';
+  const tell = (reason: string): void => {
+    if (told !== reason) log.info('no vote for this member yet', { reason });
+    told = reason;
+  };
+  log.info('this member is a learner, and gets its vote when it has caught up');
+  const ask = async (): Promise<void> => {
+    if (member.stopped) return;
+    const missing = await findMissingVoterConnection(member, present);
+    if (missing !== undefined) {
+      // A member that has just started is still connecting.
+      if (performance.now() - began >= connectMs) tell(`${missing}${peerUrlUpdateHint(member, advertised)}`);
+      again();
+      return;
+    }
+    const isSecond = wouldBeSecondVoter(member);
+    if (isSecond && performance.now() - began < waitMs) {
+      tell(
+        `the cluster has one voter, and of two both are needed: it has to run for ${waitMs / 1000} s first, or a third member has to join`,
+      );
+      again();
+      return;
+    }
+    member.promoteMember(member.memberId, (error) => {
+      if (error === undefined || !member.isLearner) {
+        log.info('this member has caught up and has its vote');
+        if (isSecond) log.warn('from now on the cluster needs both of its members to write: let a third one join, so that one may fail');
+        return;
+      }
+      if (permanentErrors.some((e) => e.message === error.message)) return;
+      tell(
+        isForwardedPromoteError(new RpcError(error))
+          ? `${error.message}: an etcd that leads may want a login for it: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
+          : error.message,
+      );
+      again();
+    });
+  };
+  const again = (): void => void setTimeout(() => void ask(), retryMs).unref();
+  void ask();
+}
+
+/** Says how to change the peer URLs, if the settings have others by now than the cluster. */
+function peerUrlUpdateHint({ cluster, memberId }: RunningServer['member'], advertised: readonly string[] | undefined): string {
+  const known = cluster.member(memberId)?.peerUrls;
+  if (advertised === undefined || known === undefined || sameUrls(known, advertised)) return '';
+  return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=${advertised.join(',')}`;
+}
+
+/** Whether there is only one voter, and no third member running that will get a vote, too. */
+function wouldBeSecondVoter(member: RunningServer['member']): boolean {
+  const others = member.cluster.members().filter((m) => m.id !== member.memberId);
+  return others.filter((m) => !m.isLearner).length === 1 && !others.some((m) => m.isLearner && member.isConnectedWith(m.id));
+}

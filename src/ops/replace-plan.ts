@@ -1,0 +1,269 @@
+/**
+ * Decides how `cluster replace` continues, judging by the cluster's current state. So an
+ * interrupted replacement can be continued by repeating the command.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Member } from '../api/gen/etcdserverpb.ts';
+import { Code, type ErrorName } from '../api/status.ts';
+import { leadsOwnCluster } from '../client/health/cluster-health.ts';
+import { etcdErrorName } from '../client/errors.ts';
+import { isForwardedPromoteError } from '../client/forwarded-promote-error.ts';
+import { findEtcdErrorName, findRpcErrorCause } from '../bulk/txn-splitter.ts';
+import type { MemberPresence } from '../client/health/presence.ts';
+import type { ClusterHealth } from '../client/health/cluster-check.ts';
+import type { ActionPreview } from '../commands/cli/confirm.ts';
+import type { CommandInvocation } from '../commands/cli/invocation.ts';
+import { formatUnpaddedHexId } from '../commands/printers/simple.ts';
+import { badArgsError, CommandError, ExitCode } from '../commands/process/exit.ts';
+import { quoteIfUnprintable, argumentToBytes } from '../base/text/quote.ts';
+import { listMembersRejectingProxy } from '../commands/cluster/list-members.ts';
+import { readRemovalRecordEndpoints, type MemberRemovalKey, readMemberRemovalRecord } from '../commands/cluster/removal-record.ts';
+import { electionGraceMs, probeClusterHealth, type FaultToleranceChange, computeFaultToleranceChange } from './fault-tolerance-change.ts';
+
+export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
+
+export const describeStrayMember = ({ ID, peerURLs }: Member): string =>
+  `${formatUnpaddedHexId(ID)} at ${peerURLs.join(',')}, which was added before and never started`;
+
+export interface MembershipView {
+  readonly members: readonly Member[];
+  readonly clusterId: bigint;
+}
+
+/** The next step, judging by the state of the members. */
+export interface ReplacementPlan extends MembershipView {
+  /** Undefined when it was removed already. */
+  readonly old: Member | undefined;
+  /** Undefined when it is to be added. */
+  readonly next: Member | undefined;
+  /** A member that an earlier attempt added at other URLs, and that never started. */
+  readonly stray: Member | undefined;
+  /** The id of the old member, in hexadecimal; empty when it is not known any more. */
+  readonly oldId: string;
+  /** Client URLs of the old member; none when they are not known any more. */
+  readonly oldClientUrls: readonly string[];
+  readonly health: readonly MemberPresence[];
+  readonly was: MemberPresence | undefined;
+  readonly change: FaultToleranceChange;
+}
+
+export class ReplacementPlanner {
+  readonly #inv: CommandInvocation;
+  /** The old member as the user named it. */
+  readonly old: string;
+  /** Peer URLs of the new member. */
+  readonly urls: readonly string[];
+  readonly name: string;
+  /** The endpoints of the command line; those that are asked may change. */
+  given: readonly string[] = [];
+
+  constructor(inv: CommandInvocation, old: string, urls: readonly string[]) {
+    this.#inv = inv;
+    this.old = old;
+    this.urls = urls;
+    this.name = inv.flags.string('name');
+  }
+
+  removalKey({ clusterId }: MembershipView): MemberRemovalKey {
+    return { cluster: formatUnpaddedHexId(clusterId), old: this.old, urls: this.urls };
+  }
+
+  async plan(): Promise<ReplacementPlan> {
+    const { members, clusterId } = await this.#fetchInitialMembership();
+    const last = readMemberRemovalRecord(this.removalKey({ members, clusterId }), this.#inv.program.env);
+    const named = this.#findOldMember(members);
+    const isNoted = last?.urls.join() === this.urls.join();
+    const isAnother = last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
+    // A member with the same name and the new URLs, but another id, is already the new one, unless
+    // it has been lost as well since it got its vote.
+    const isNext =
+      isNoted &&
+      isAnother &&
+      this.findSuccessor([named]) !== undefined &&
+      !isMemberDown((await this.#probeHealth({ members, clusterId }, named)).members, named);
+    const old = isNext ? undefined : named;
+    // The note about an earlier member of that name says nothing about this one.
+    const noted = isNoted && (isNext || !isAnother) ? last : undefined;
+    const next = this.findSuccessor(members.filter((m) => m !== old));
+    const stray = isNoted
+      ? undefined
+      : members.find((m) => m.name === '' && m.clientURLs.length === 0 && m.peerURLs.join() === last?.urls.join());
+    const seen = await this.#probeHealth({ members, clusterId }, old);
+    this.#checkOneCluster(members, seen);
+    const { members: health } = seen;
+    if (old === undefined && next === undefined && noted === undefined && stray === undefined) throw this.#unknownMemberError(members);
+    const was = health.find((m) => m.id === old?.ID);
+    this.#checkNames(members, old, next, was);
+    const oldId = old === undefined ? (last?.id ?? '') : formatUnpaddedHexId(old.ID);
+    const oldClientUrls = old?.clientURLs ?? last?.clientUrls ?? [];
+    return { members, clusterId, old, next, stray, oldId, oldClientUrls, health, was, change: computeToleranceChange(health, was, next) };
+  }
+
+  /** Looks twice before the old member counts as down. */
+  async #probeHealth({ members, clusterId }: MembershipView, old: Member | undefined): Promise<ClusterHealth> {
+    const sinceMs = performance.now();
+    const health = await probeClusterHealth(this.#inv, members, clusterId);
+    const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
+    if (!isDown) return health;
+    // A machine that drops packets has taken that long already.
+    await pause(Math.max(0, sinceMs + electionGraceMs - performance.now()));
+    return probeClusterHealth(this.#inv, members, clusterId);
+  }
+
+  /**
+   * Checks again after the user has answered: in the meantime, the old member may have returned, or
+   * another one may have stopped.
+   * @throws CommandError if the question no longer fits the situation
+   */
+  async checkAgain(plan: ReplacementPlan): Promise<void> {
+    const stepsOf = (p: ReplacementPlan): string => (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
+    const now = stepsOf(await this.plan());
+    if (now !== stepsOf(plan))
+      throw new CommandError(
+        ExitCode.Error,
+        `nothing was done: the cluster has changed while you were asked. Give the command again; it would now\n${now.trimEnd()}`,
+      );
+  }
+
+  async look(): Promise<MembershipView> {
+    const { members, header } = await listMembersRejectingProxy(this.#inv);
+    return { members, clusterId: header?.clusterId ?? 0n };
+  }
+
+  /** If the given endpoints no longer answer, uses those that the same replacement noted. */
+  async #fetchInitialMembership(): Promise<MembershipView> {
+    const client = await this.#inv.client();
+    if (this.given.length === 0) this.given = [...client.endpoints];
+    try {
+      return await this.look();
+    } catch (error) {
+      const endpoints = isTransientMembershipError(error) ? readRemovalRecordEndpoints(this, this.given, this.#inv.program.env) : [];
+      if (endpoints.length === 0) throw error;
+      client.endpoints = endpoints;
+      return this.look();
+    }
+  }
+
+  #findOldMember(members: readonly Member[]): Member | undefined {
+    const named = members.filter((m) => m.name === this.old);
+    if (named.length > 1)
+      throw badArgsError(`there are ${named.length} members called ${toPrintableText(this.old)}: give the id of the one that is meant`);
+    return named[0] ?? members.find((m) => formatUnpaddedHexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
+  }
+
+  findSuccessor(members: readonly Member[]): Member | undefined {
+    return members.find((m) => [...m.peerURLs].sort().join() === this.urls.join());
+  }
+
+  /**
+   * A member that was rescued, or forced to go on alone, leads a cluster of its own with the same id. If
+   * the endpoints led to both, each step could change the other one.
+   *
+   * @throws CommandError
+   */
+  #checkOneCluster(members: readonly Member[], { members: health, strangers }: ClusterHealth): void {
+    const led = strangers.filter(({ status }) => status !== undefined && status.leader !== 0n);
+    const elsewhere = [...health.filter(leadsOwnCluster), ...led.filter((s) => !members.some((m) => m.ID === s.status?.leader))];
+    const other = elsewhere.find(({ endpoint = '' }) => this.given.includes(endpoint));
+    if (other === undefined) return;
+    const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
+    throw new CommandError(
+      ExitCode.Error,
+      `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced to go on alone. ` +
+        `${other.endpoint} belongs to one, and the other has the members ${names}. Give the endpoints of the one that is meant`,
+    );
+  }
+
+  /**
+   * Checks everything that would fail later or affect another member, before anything is changed.
+   * @throws CommandError
+   */
+  #checkNames(members: readonly Member[], old: Member | undefined, next: Member | undefined, was: MemberPresence | undefined): void {
+    if (next !== undefined && next.name !== '' && next.name !== this.name)
+      throw badArgsError(
+        `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give those of ${toPrintableText(this.name)}`,
+      );
+    const taken = members.find((m) => m !== next && m !== old && m.peerURLs.some((url) => this.urls.includes(url)));
+    if (taken !== undefined)
+      throw badArgsError(`${this.urls.join(',')}: some of these are peer URLs of ${toPrintableText(taken.name === '' ? formatUnpaddedHexId(taken.ID) : taken.name)}`);
+    const served = members.find((m) => m.clientURLs.some((url) => this.urls.includes(url)));
+    if (served !== undefined)
+      throw badArgsError(
+        `${this.urls.join(',')}: clients reach ${toPrintableText(served.name)} there; give the address at which the other members reach ${toPrintableText(this.name)}`,
+      );
+    const namesake = members.find((m) => m.name === this.name && m !== next && m !== old);
+    if (namesake !== undefined)
+      throw badArgsError(
+        `there is a member called ${toPrintableText(this.name)} already, at ${namesake.peerURLs.join(',')}: give the new one another --name`,
+      );
+    if (old === undefined || was?.mayLive !== true) return;
+    const isSamePlace = old.peerURLs.some((url) => this.urls.includes(url));
+    if (!isSamePlace && (old.name !== this.name || mustRemoveOldMemberFirst(was))) return;
+    const same = isSamePlace
+      ? `${this.urls.join(',')} are the peer URLs of the old member itself`
+      : `the old member itself is called ${toPrintableText(this.name)}`;
+    throw badArgsError(
+      `${same}, which may still run${was.why === '' ? '' : ` (${was.why})`}: stop it first, if its machine or its disk is to be replaced; or give the new one its own --name and --peer-urls`,
+    );
+  }
+
+  checkFaultTolerance({ isWorse, text }: FaultToleranceChange): void {
+    if (isWorse && !this.#inv.flags.bool('fewer-may-fail'))
+      throw new CommandError(ExitCode.Error, `nothing was done: ${text}. If that is meant: --fewer-may-fail`);
+  }
+
+  #unknownMemberError(members: readonly Member[]): CommandError {
+    const names = members.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
+    return new CommandError(
+      ExitCode.Error,
+      `no member ${toPrintableText(this.old)}; the cluster has ${names}. If it was taken out already, start the new one with tsetcd server --join, which does the rest`,
+    );
+  }
+
+  previewAction({ members, was: old, stray, change }: ReplacementPlan): ActionPreview {
+    const add = `add ${toPrintableText(this.name)} at ${this.urls.join(',')} as a learner, and give it its vote when it has caught up`;
+    const why = old === undefined || old.why === '' ? '' : old.presence === 'gone' ? ', which does not answer' : ` (${toPrintableText(old.why)})`;
+    const remove = `remove ${toPrintableText(this.old)}${why}`;
+    const anew = stray === undefined ? [add] : [`remove ${describeStrayMember(stray)}`, add];
+    const steps = old === undefined ? anew : mustRemoveOldMemberFirst(old) ? [remove, ...anew] : [...anew, remove];
+    return { deed: `change a cluster of ${members.length}, in this order`, items: [...steps, change.text] };
+  }
+}
+
+/**
+ * Whether the old member is removed before the new one is added. That is so if it is down: with
+ * both, a cluster of three would need all its running members. A member in an unknown state counts
+ * as running.
+ */
+export const mustRemoveOldMemberFirst = (old: MemberPresence | undefined): boolean => old !== undefined && (old.takesPart === false || old.learner);
+
+const isMemberDown = (health: readonly MemberPresence[], { ID }: Member): boolean =>
+  health.some((m) => m.id === ID && !m.learner && m.presence === 'gone');
+
+function computeToleranceChange(members: readonly MemberPresence[], old: MemberPresence | undefined, next: Member | undefined): FaultToleranceChange {
+  return computeFaultToleranceChange(members, [...members.filter((m) => m !== old && m.id !== next?.ID), { learner: false, takesPart: true }]);
+}
+
+/** An etcd that stops, for example because it was removed, cancels the calls that it has. */
+const unreachableCodes: readonly Code[] = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled];
+
+/** Refusals that may pass with time; so may every Unavailable. */
+const transientErrors: readonly (ErrorName | 'unknown')[] = [
+  'memberNotEnoughStarted',
+  'memberNotEnoughStartedUnknown',
+  'tooManyLearners',
+  'learnerNotReady',
+  // Another program did it meanwhile, or an answer was lost. The next check will show it.
+  'memberNotLearner',
+  'memberNotFound',
+  'notLeader',
+];
+
+/** Whether an error may pass with time. */
+export function isTransientMembershipError(error: unknown): boolean {
+  const cause = findRpcErrorCause(error);
+  return cause !== undefined && (transientErrors.includes(etcdErrorName(cause.status)) || unreachableCodes.includes(cause.code) || isForwardedPromoteError(cause));
+}
+
+/** Whether the cluster refuses a new member because some of its members are not connected. */
+export const isUnhealthyClusterError = (error: unknown): boolean => findEtcdErrorName(error) === 'unhealthy';

@@ -1,0 +1,111 @@
+/** Receives a member's database over the network, and verifies its checksum. */
+import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
+import type { MessageInit } from '../api/proto-io.ts';
+import { Code, RpcError } from '../api/status.ts';
+import type { Client } from '../client/client.ts';
+import type { CommandInvocation } from '../commands/cli/invocation.ts';
+import { startProgressIndicator } from '../commands/cli/progress.ts';
+import { CommandError, ExitCode } from '../commands/process/exit.ts';
+
+/**
+ * Size of the checksum at the end, and the page size, of which the rest of the file is a multiple.
+ */
+const hashBytes = 32;
+const sectorBytes = 512;
+
+const brokenSnapshotError = (text: string): CommandError => new CommandError(ExitCode.Interrupted, text);
+
+/**
+ * Passes the snapshot to `write` piece by piece; resolves with the server's version.
+ * @throws CommandError for an incomplete snapshot; RpcError; errors of `write`
+ */
+export async function downloadVerifiedSnapshot(
+  inv: CommandInvocation,
+  client: Client,
+  write: (bytes: Uint8Array) => void,
+  signal?: AbortSignal,
+): Promise<string> {
+  let version = '';
+  await receiveSnapshotStream(
+    inv,
+    client,
+    Maintenance.snapshot,
+    {},
+    {
+      take: (m) => {
+        version = m.version || version;
+        write(m.blob);
+      },
+      signal,
+    },
+  );
+  return version;
+}
+
+/** A message with a piece of a snapshot, and how many bytes of it follow. */
+interface SnapshotChunk {
+  readonly blob: Uint8Array;
+  readonly remainingBytes: number;
+}
+
+/**
+ * Calls a method that streams a snapshot, and checks that all of it arrives.
+ * @throws CommandError for an incomplete snapshot; RpcError; errors of `take`
+ */
+export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
+  inv: CommandInvocation,
+  client: Client,
+  method: MethodDef<Req, Res>,
+  request: MessageInit<Req>,
+  { take, signal }: { readonly take: (message: Res) => void; readonly signal: AbortSignal | undefined },
+): Promise<void> {
+  // First make sure, within the command's timeout, that the server answers. The stream itself may
+  // take any time, unless a timeout was given.
+  await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
+  const { createHash } = await import('node:crypto');
+  const { stream } = await client.connection.stream(method, {
+    timeoutMs: inv.flags.given('command-timeout') ? inv.commandTimeoutMs : undefined,
+  });
+  const meter = await startProgressIndicator(inv, 'snapshot');
+  let bytes = 0;
+  let held = Buffer.alloc(0);
+  const hash = createHash('sha256');
+  let stop = (): void => undefined;
+  try {
+    await new Promise<void>((resolve, reject) => {
+      const giveUp = (error: unknown): void => {
+        stream.onMessage = undefined;
+        stream.onEnd = undefined;
+        stream.cancel();
+        reject(error as Error);
+      };
+      stop = (): void => giveUp(signal?.reason);
+      signal?.addEventListener('abort', stop);
+      stream.onMessage = (m) => {
+        try {
+          take(m);
+        } catch (error) {
+          giveUp(error);
+          return;
+        }
+        bytes += m.blob.length;
+        // Hash everything except the last 32 bytes.
+        const all = Buffer.concat([held, m.blob]);
+        const cut = Math.max(0, all.length - hashBytes);
+        hash.update(all.subarray(0, cut));
+        held = Buffer.from(all.subarray(cut));
+        meter.update(bytes, bytes + m.remainingBytes);
+      };
+      stream.onEnd = (status) => (status.code === Code.OK ? resolve() : reject(new RpcError(status)));
+      if (signal?.aborted === true) return stop();
+      stream.send(request);
+      stream.halfClose();
+    });
+  } finally {
+    signal?.removeEventListener('abort', stop);
+    meter.end();
+  }
+  if (bytes % sectorBytes !== hashBytes) throw brokenSnapshotError(`sha256 checksum not found [bytes: ${bytes}]`);
+  const computed = hash.digest();
+  if (!computed.equals(held)) throw brokenSnapshotError(`expected sha256 [${[...held].join(' ')}], got [${[...computed].join(' ')}]`);
+}

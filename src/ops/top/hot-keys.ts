@@ -1,0 +1,98 @@
+/** Finds the keys and folders that changed most often recently, with limited memory. */
+import { bytesToLatin1 } from '../../base/bytes.ts';
+
+/** Maximum number of names that are counted in one interval; above this, rare ones are dropped. */
+const namesMax = 10_000;
+/** Names are cut after this many bytes, since keys may have a megabyte. */
+const nameBytesMax = 256;
+/** Maximum number of levels of folders that are counted for each key. */
+const levelsMax = 8;
+/**
+ * A folder is not listed if at least this share of its changes belongs to a single key or folder in
+ * it.
+ */
+const dominantShare = 0.8;
+
+/**
+ * Counts the most frequent names (Misra and Gries). When there are too many, the median count is
+ * subtracted from all, and names without a rest are removed. So a count may be too low, by at most
+ * `lost`.
+ */
+export class HeavyHitterCounter {
+  counts = new Map<string, number>();
+  lost = 0;
+  readonly #max: number;
+
+  constructor(max = namesMax) {
+    this.#max = max;
+  }
+
+  add(name: string, times = 1): void {
+    this.counts.set(name, (this.counts.get(name) ?? 0) + times);
+    if (this.counts.size <= this.#max) return;
+    const sorted = [...this.counts.values()].sort((a, b) => a - b);
+    const middle = sorted[sorted.length >> 1] ?? 0;
+    this.lost += middle;
+    this.counts = new Map([...this.counts].flatMap(([n, count]) => (count > middle ? [[n, count - middle] as const] : [])));
+  }
+}
+
+export interface HotKeyCount {
+  readonly name: Uint8Array;
+  readonly changes: number;
+}
+
+/** Counts the changes of the last few intervals. */
+export class HotKeyTracker {
+  readonly #kept: number;
+  #intervals: { readonly keys: HeavyHitterCounter; readonly folders: HeavyHitterCounter }[] = [newInterval()];
+
+  /** @param kept  number of intervals */
+  constructor(kept: number) {
+    this.#kept = kept;
+  }
+
+  changed(key: Uint8Array): void {
+    const { keys, folders } = this.#intervals[0] ?? newInterval();
+    const name = bytesToLatin1(key.subarray(0, nameBytesMax));
+    keys.add(name);
+    let level = 0;
+    for (let at = name.indexOf('/', 1); at >= 0 && level < levelsMax; at = name.indexOf('/', at + 1), level++)
+      folders.add(name.slice(0, at + 1));
+  }
+
+  next(): void {
+    this.#intervals = [newInterval(), ...this.#intervals.slice(0, this.#kept - 1)];
+  }
+
+  keys(most: number): HotKeyCount[] {
+    return hottest(this.#sum('keys'), most);
+  }
+
+  /** Folders in which several keys change; each is the deepest folder that contains them. */
+  folders(most: number): HotKeyCount[] {
+    const sums = this.#sum('folders');
+    const largest = new Map<string, number>();
+    for (const [name, count] of [...sums, ...this.#sum('keys')]) {
+      const above = name.slice(0, name.lastIndexOf('/', name.length - 2) + 1);
+      largest.set(above, Math.max(largest.get(above) ?? 0, count));
+    }
+    return hottest(new Map([...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * dominantShare)), most);
+  }
+
+  #sum(what: 'keys' | 'folders'): Map<string, number> {
+    const sums = new Map<string, number>();
+    for (const interval of this.#intervals)
+      for (const [name, count] of interval[what].counts) sums.set(name, (sums.get(name) ?? 0) + count);
+    return sums;
+  }
+}
+
+function newInterval(): { keys: HeavyHitterCounter; folders: HeavyHitterCounter } {
+  return { keys: new HeavyHitterCounter(), folders: new HeavyHitterCounter() };
+}
+
+function hottest(counts: ReadonlyMap<string, number>, most: number): HotKeyCount[] {
+  const sorted = [...counts].sort(([a, x], [b, y]) => y - x || (a < b ? -1 : 1));
+  return sorted.slice(0, most).map(([name, changes]) => ({ name: Buffer.from(name, 'latin1'), changes }));
+}

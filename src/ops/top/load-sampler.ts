@@ -1,0 +1,237 @@
+/** Reads the state of all members at intervals, and computes rates from their counters. */
+import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
+import { Cluster, Lease, Maintenance } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { Client } from '../../client/client.ts';
+import { ScrapedMetrics } from '../../client/health/metrics-text.ts';
+import { parseEndpoint } from '../../client/options.ts';
+import { formatRpcError } from '../../commands/cli/rpc-failure.ts';
+import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
+import { classifyMembers } from '../../client/health/presence.ts';
+import { type Observation, memberIdFromMetrics } from '../../client/health/observation.ts';
+import { canonicalEndpointAddress, probeHttp, type ProbeOptions } from '../../client/health/endpoint-probe.ts';
+
+/** Maximum number of members that are read; a longer list is a mistake. */
+const membersMax = 64;
+/**
+ * Leases can only be counted by listing all of them. So do it rarely, ms, and stop when there are
+ * very many.
+ */
+const leasesEveryMs = 10_000;
+const leasesMax = 100_000;
+
+interface MemberReading {
+  readonly member: Member;
+  readonly atMs: number;
+  readonly status?: StatusResponse | undefined;
+  readonly metrics?: ScrapedMetrics | undefined;
+  /** Why the member's status is missing. */
+  readonly away?: string | undefined;
+  readonly sighting?: Observation | undefined;
+}
+
+/** Requests per second. */
+export interface RequestRates {
+  readonly get: number;
+  readonly put: number;
+  readonly delete: number;
+  readonly txn: number;
+  readonly lease: number;
+  /** All other requests. */
+  readonly other: number;
+}
+
+/**
+ * Figures of one member; those that it does not report are undefined. Times are for the slowest
+ * percent since the last reading, in ms.
+ */
+export interface MemberLoad {
+  readonly id: string;
+  readonly name: string;
+  readonly role: 'leader' | 'follower' | 'learner' | 'away';
+  readonly away?: string | undefined;
+  readonly requests?: RequestRates | undefined;
+  readonly eventsPerSecond?: number | undefined;
+  readonly watchers?: number | undefined;
+  readonly readMs?: number | undefined;
+  readonly writeMs?: number | undefined;
+  readonly syncMs?: number | undefined;
+  readonly dbBytes?: number | undefined;
+  /** Number of log entries by which it lags behind the newest one of any member. */
+  readonly lag?: number | undefined;
+}
+
+export interface ClusterLoad {
+  readonly at: string;
+  readonly revision: number;
+  /** Undefined when there are too many leases to count, or without permission. */
+  readonly leases?: number | undefined;
+  /** Empty when only a gRPC proxy answers, which does not tell who the members are. */
+  readonly members: readonly MemberLoad[];
+}
+
+export class ClusterLoadSampler {
+  readonly #probeOptions: ProbeOptions;
+  readonly #cluster: Client;
+  /** One client per endpoint, which keeps its connection and login. */
+  readonly #clients = new Map<string, Client>();
+  /**
+   * Endpoints given by the user, by the id of the member that answered there. Used in place of the
+   * advertised URLs, which may not work from this machine.
+   */
+  readonly #given = new Map<bigint, string>();
+  #members: readonly Member[] = [];
+  #before = new Map<bigint, MemberReading>();
+  #leases: number | undefined;
+  #leasesDue = 0;
+
+  constructor(looking: ProbeOptions, cluster: Client) {
+    this.#probeOptions = looking;
+    this.#cluster = cluster;
+  }
+
+  /**
+   * Reads all members. Rates are computed since the previous call, so the first result has none.
+   * @throws RpcError when the first call finds no member that lists the others
+   */
+  async next(): Promise<ClusterLoad> {
+    const { lookMs: timeoutMs } = this.#probeOptions;
+    const leases = this.#countLeases();
+    try {
+      const { members } =
+        this.#members.length === 0
+          ? await fetchMemberList(this.#probeOptions.client, timeoutMs)
+          : await this.#cluster.call(Cluster.memberList, { linearizable: false }, { timeoutMs });
+      if (!isGrpcProxyMemberList(members)) this.#members = members.slice(0, membersMax).sort((a, b) => (a.name < b.name ? -1 : 1));
+    } catch (error) {
+      if (!(error instanceof RpcError) || this.#members.length === 0) throw error;
+    }
+    if (this.#given.size === 0) await this.#findGiven();
+    const readings = await Promise.all(this.#members.map((member) => this.#read(member)));
+    const newest = Math.max(0, ...readings.map((r) => r.status?.raftIndex ?? 0));
+    const found = classifyMembers(
+      this.#members,
+      readings.flatMap((r) => r.sighting ?? []),
+      [],
+    );
+    const members = readings.map((reading, i) => {
+      const load = computeMemberLoad(reading, this.#before.get(reading.member.ID), newest);
+      // A member that does not answer may still run, and one that answers may be cut off.
+      const { presence, why } = found[i] ?? {};
+      return presence === 'unreachable' || presence === 'cut-off' ? { ...load, away: why } : load;
+    });
+    this.#before = new Map(readings.map((r) => [r.member.ID, r]));
+    await leases;
+    const revision = Math.max(0, ...readings.map((r) => r.status?.header?.revision ?? 0));
+    return { at: new Date().toISOString(), revision, leases: this.#leases, members };
+  }
+
+  close(): void {
+    for (const client of this.#clients.values()) client.close();
+  }
+
+  #clientOf(endpoint: string): Client {
+    let client = this.#clients.get(endpoint);
+    if (client === undefined) {
+      const { client: options, lookMs } = this.#probeOptions;
+      client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: lookMs, failFast: true });
+      this.#clients.set(endpoint, client);
+    }
+    return client;
+  }
+
+  async #findGiven(): Promise<void> {
+    const find = async (endpoint: string): Promise<void> => {
+      const status = await this.#status(endpoint).catch(() => undefined);
+      const id = status?.header?.memberId;
+      if (id !== undefined && !this.#given.has(id)) this.#given.set(id, endpoint);
+    };
+    await Promise.all(this.#probeOptions.client.endpoints.slice(0, membersMax).map(find));
+  }
+
+  #status(endpoint: string): Promise<StatusResponse> {
+    return this.#clientOf(endpoint).call(Maintenance.status, {}, { timeoutMs: this.#probeOptions.lookMs });
+  }
+
+  async #read(member: Member): Promise<MemberReading> {
+    const given = this.#given.get(member.ID);
+    const [advertised] = member.clientURLs;
+    const endpoint = given ?? advertised;
+    if (endpoint === undefined) return { member, atMs: performance.now(), away: 'not started yet' };
+    const reading = await this.#readAt(member, endpoint);
+    if (isReadingFromMember(member, reading)) return reading;
+    // Behind a load balancer, each connection may lead to another member.
+    const own = advertised === undefined || advertised === given ? undefined : await this.#readAt(member, advertised);
+    if (own?.status === undefined || !isReadingFromMember(member, own)) return { ...reading, metrics: undefined };
+    this.#given.set(member.ID, own.sighting?.endpoint ?? endpoint);
+    return own;
+  }
+
+  async #readAt(member: Member, endpoint: string): Promise<MemberReading> {
+    const atMs = performance.now();
+    const target = parseEndpoint(endpoint, this.#probeOptions.client.tls !== undefined);
+    const http = probeHttp(target, '/metrics', this.#probeOptions);
+    try {
+      const status = await this.#status(endpoint);
+      const { code, body } = await http;
+      const metrics = code === 200 ? new ScrapedMetrics(body ?? '') : undefined;
+      return { member, atMs, status, metrics, sighting: { endpoint, address: canonicalEndpointAddress(target), status, metrics } };
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      const { trouble = { kind: 'failing', text: formatRpcError(error) } } = await http;
+      return { member, atMs, away: trouble.text, sighting: { endpoint, address: canonicalEndpointAddress(target), trouble } };
+    }
+  }
+
+  async #countLeases(): Promise<void> {
+    if (performance.now() < this.#leasesDue) return;
+    const { lookMs: timeoutMs } = this.#probeOptions;
+    this.#leases = await this.#cluster.call(Lease.leaseLeases, {}, { timeoutMs }).then(
+      (r) => r.leases.length,
+      () => undefined,
+    );
+    this.#leasesDue = (this.#leases ?? Infinity) > leasesMax ? Infinity : performance.now() + leasesEveryMs;
+  }
+}
+
+/** Whether what was read comes from this member, as far as can be told. */
+const isReadingFromMember = ({ ID }: Member, { status, metrics }: MemberReading): boolean =>
+  (status?.header?.memberId ?? ID) === ID && (memberIdFromMetrics(metrics) ?? ID) === ID;
+
+const requestTimes = 'etcd_server_request_duration_seconds';
+
+function computeMemberLoad({ member, atMs, status, metrics, away }: MemberReading, before: MemberReading | undefined, newest: number): MemberLoad {
+  const about = { id: member.ID.toString(16), name: member.name };
+  if (status === undefined) return { ...about, role: 'away', away };
+  const leads = status.leader === member.ID;
+  const state = { ...about, role: leads ? 'leader' : status.isLearner ? 'learner' : 'follower', dbBytes: status.dbSize } as const;
+  const lag = Math.max(0, newest - status.raftAppliedIndex);
+  const watchers = metrics?.sum('etcd_debugging_mvcc_watcher_total');
+  const earlier = before?.metrics;
+  // After a restart, the member's counters begin at zero.
+  const isSame = metrics?.sum('process_start_time_seconds') === earlier?.sum('process_start_time_seconds');
+  if (metrics === undefined || earlier === undefined || before === undefined || !isSame) return { ...state, lag, watchers };
+  const seconds = Math.max(0.001, (atMs - before.atMs) / 1000);
+  const rate = (name: string, labels = ''): number =>
+    Math.max(0, (metrics.sum(name, labels) ?? 0) - (earlier.sum(name, labels) ?? 0)) / seconds;
+  const calls = (method: string): number => rate('grpc_server_handled_total', `grpc_method="${method}"`);
+  const ms = (name: string, labels?: RegExp): number | undefined => {
+    const slowest = metrics.quantile(name, 0.99, { before: earlier, ...(labels === undefined ? {} : { labels }) });
+    return slowest === undefined ? undefined : slowest * 1000;
+  };
+  const known = { get: calls('Range'), put: calls('Put'), delete: calls('DeleteRange'), txn: calls('Txn') };
+  const lease = rate('grpc_server_msg_received_total', 'grpc_service="etcdserverpb.Lease"');
+  const unaryLeases = rate('grpc_server_handled_total', 'grpc_service="etcdserverpb.Lease",grpc_type="unary"');
+  const all = rate('grpc_server_handled_total', 'grpc_type="unary"');
+  const other = Math.max(0, all - unaryLeases - known.get - known.put - known.delete - known.txn);
+  return {
+    ...state,
+    requests: { ...known, lease, other },
+    eventsPerSecond: rate('etcd_debugging_mvcc_events_total'),
+    watchers,
+    readMs: ms(requestTimes, /type="Range"/),
+    writeMs: ms(requestTimes, /type="(?:Put|Txn|DeleteRange)"/),
+    syncMs: ms('etcd_disk_wal_fsync_duration_seconds'),
+    lag,
+  };
+}

@@ -1,0 +1,169 @@
+/**
+ * Handles stored rows that cannot be read any more, because of a bad sector or a flipped bit.
+ *
+ * In a cluster, the member repairs the row with the copy of another member (`row-repairer.ts`). It
+ * stops only when it cannot go on without the row and no other member has it. A single member
+ * cannot get the row from elsewhere, and stopping would make all other rows unavailable, too. So it
+ * continues: reads of the damaged row fail, all others are served, the CORRUPT alarm is raised, and
+ * the log names each damaged row once, so that its key can be written again or deleted.
+ */
+import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log.ts';
+import type { PeerTransport } from '../consensus/peer-transport.ts';
+import type { MemberFacade } from '../consensus/facade.ts';
+import { completionFromCallback } from '../consensus/proposals.ts';
+import { runInTimeSlices, TimeSliceBudget } from '../mvcc/time-slices.ts';
+import { RowRepairPendingError, type ReportCorruptRow } from '../mvcc/types.ts';
+import { type Backend, type StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
+import { PeerRowRepairer, type RepairableStore } from './row-repairer.ts';
+
+const markKey = utf8Bytes(corruptRowsMetaKey);
+
+/** Maximum number of damaged rows that are named in the log. */
+const loggedRowsMax = 1000;
+/** How often a failed proposal of the alarm is repeated, and the pause between attempts. */
+const triesMax = 60;
+const retryMs = 1000;
+/**
+ * Longest time for which a new member waits until all rows were read, ms: some 3 million small
+ * rows.
+ */
+const inspectMsMax = 3000;
+
+export interface CorruptRowHandlerOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Returns the current store. */
+  readonly backend: () => Backend;
+  /** Returns the same store, with the functions that repair rows. */
+  readonly store: () => RepairableStore;
+  readonly hasPeers: () => boolean;
+}
+
+export class CorruptRowHandler {
+  readonly #options: CorruptRowHandlerOptions;
+  readonly #repairer: PeerRowRepairer;
+  readonly #logged = new Set<string>();
+  #member: Pick<MemberFacade, 'memberId' | 'propose'> | undefined;
+  /** Whether a damaged row was met while this was the only member. */
+  #hasContinued = false;
+  #closed = false;
+
+  constructor(options: CorruptRowHandlerOptions) {
+    this.#options = options;
+    this.#repairer = new PeerRowRepairer(options);
+  }
+
+  /** Sets the member that proposes the alarm, and the connection to the other members. */
+  bind(member: Pick<MemberFacade, 'memberId' | 'propose'>, transport: Pick<PeerTransport, 'row'>): void {
+    this.#repairer.bind(transport);
+    this.#member = member;
+    if (this.#hasContinued) this.#raiseAlarm(triesMax);
+  }
+
+  /** Must be called before the store is closed; it is not read afterwards. */
+  close(): void {
+    this.#closed = true;
+    this.#repairer.close();
+  }
+
+  /**
+   * Whether this is a single member that continues to serve although CORRUPT is raised for damaged
+   * rows.
+   */
+  get areServed(): boolean {
+    return !this.#options.hasPeers() && (this.#hasContinued || this.#options.backend().get('meta', markKey) !== undefined);
+  }
+
+  readonly met: ReportCorruptRow = (error, isNeeded) => {
+    if (!this.#options.hasPeers()) {
+      this.#continueWithoutRow(error);
+      return false;
+    }
+    const isAwaited = this.#repairer.fetch(error);
+    if (isNeeded !== true || isAwaited === undefined) return isAwaited;
+    throw isAwaited ? new RowRepairPendingError(error.message, { cause: error }) : error;
+  };
+
+  #continueWithoutRow(error: StoreCorruptError): void {
+    const { clock, log } = this.#options;
+    // Reading a single row gives only its position; the walk that follows finds its key.
+    const place = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
+    if (!this.#logged.has(place) && this.#logged.size < loggedRowsMax) {
+      this.#logged.add(place);
+      log.error('a row is damaged; the member goes on without it: write or delete its key, or restore a backup', {
+        path: error.path,
+        offset: error.offset,
+        ...(error.key === undefined ? {} : { key: Buffer.from(error.key).toString() }),
+        ...(error.revision === undefined ? {} : { revision: error.revision.main }),
+        error: error.message,
+      });
+    }
+    if (this.#hasContinued) return;
+    this.#hasContinued = true;
+    // Deferred, since this may be in the middle of applying an entry.
+    clock.defer(() => {
+      this.#raiseAlarm(triesMax);
+      // One damaged row suggests others.
+      if (!this.#closed) this.#inspect(() => undefined);
+    });
+  }
+
+  /** Proposes the alarm. Repeats that, since a member that has just started has no leader yet. */
+  #raiseAlarm(tries: number): void {
+    if (this.#closed) return;
+    const { clock } = this.#options;
+    const backend = this.#options.backend();
+    if (backend.get('meta', markKey) === undefined) backend.put('meta', markKey, utf8Bytes('1'));
+    const member = this.#member;
+    member?.propose(
+      { alarm: { memberID: member.memberId, action: AlarmRequest_AlarmAction.ACTIVATE, alarm: AlarmType.CORRUPT } },
+      undefined,
+      completionFromCallback((error) => {
+        if (error !== undefined && tries > 1) clock.after(retryMs, () => this.#raiseAlarm(tries - 1));
+      }),
+    );
+  }
+
+  /**
+   * Searches for damaged rows before a single member accepts a second one, which copies its data.
+   * `done` runs when all rows were read, or when that takes too long. The search ends then, since
+   * the new member checks all rows that it gets.
+   */
+  inspect(done: () => void): void {
+    const { clock } = this.#options;
+    this.#inspect(done, clock.mono() + inspectMsMax);
+  }
+
+  /**
+   * Reads all rows, to name the damaged ones that nobody has asked for yet.
+   * @param endMs  when to give up, monotonic ms
+   */
+  #inspect(done: () => void, endMs = Infinity): void {
+    const { clock } = this.#options;
+    const rows = this.#options.backend().scan(0, Infinity, { onCorrupt: (error) => void this.met(error), pauses: true });
+    runInTimeSlices(clock, {
+      slice: (until) => {
+        const budget = new TimeSliceBudget(clock, until);
+        try {
+          for (;;) {
+            const row = rows.next();
+            if (row === undefined && rows.isPaused !== true) break;
+            if (!budget.spend(row?.value.length)) continue;
+            if (clock.mono() < endMs) return false;
+            break;
+          }
+        } catch (error) {
+          this.#options.log.warn('the search for damaged rows was given up', {
+            error: error instanceof Error ? error.message : String(error),
+          });
+        }
+        rows.close();
+        done();
+        return true;
+      },
+    });
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * Lists the rows that the last compaction left of an earlier state of the store: below the
+ * compacted revision, only the version of each key that is visible there. Reads the index, not the
+ * rows: its file when the compaction has finished, since nothing else is left then, and otherwise key by
+ * key, which takes several times as long.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
+import { writeVarint } from '../../base/varint.ts';
+import type { Backend, OldRevisionScan } from '../../store/backend.ts';
+import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
+import { acquireVersionList, releaseVersionList, type VersionList, versionBatchMax } from '../../store/version-list.ts';
+import { finishedCompactKey } from './compaction.ts';
+import { timeSliceMs } from './time-slices.ts';
+
+/** Bytes after which a list is passed on. */
+const listBytes = 64 * 1024;
+/** Room for one version. */
+const versionBytesMax = 16;
+
+/** Stores whose index has failed to give the list from its file. */
+const walkedStores = new WeakSet<Backend>();
+
+export interface CompactedStore {
+  readonly backend: Backend;
+  /** −1 before any compaction. */
+  readonly compactRev: number;
+}
+
+/** There was a compaction meanwhile, the store was replaced, or its index has to be walked: begin again. */
+export class RetainedRowsChangedError extends Error {
+  readonly code = 'kept-rows-changed';
+
+  constructor() {
+    super('the store was compacted or replaced while it was read; try again');
+  }
+}
+
+/**
+ * Returns the rows up to revision `last`, as pairs of varints (main and sub revision), in slices.
+ * @param store  read anew for each slice
+ * @throws RetainedRowsChangedError
+ */
+export async function* listRowsKeptByCompaction(store: CompactedStore, last: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
+  const { backend, compactRev } = store;
+  const below = Math.min(compactRev, last + 1);
+  if (below <= 1) return;
+  const finished = parseRevisionKey(backend.get('meta', finishedCompactKey) ?? emptyBytes)?.main;
+  const rows = finished === compactRev && !walkedStores.has(backend) ? await backend.oldRows?.(compactRev) : undefined;
+  try {
+    if (store.compactRev !== compactRev || store.backend !== backend) throw new RetainedRowsChangedError();
+    yield* rows === undefined ? listByIndexWalk(store, below, clock) : listFromIndexFile(backend, rows, below);
+  } finally {
+    rows?.release();
+  }
+}
+
+/** Later compactions do not change this list. */
+async function* listFromIndexFile(backend: Backend, rows: OldRevisionScan, below: number): AsyncGenerator<Uint8Array, void> {
+  const full: Uint8Array[] = [];
+  let bytes = Buffer.allocUnsafe(listBytes);
+  let used = 0;
+  const take = (main: number, sub: number): void => {
+    if (main >= below) return;
+    used = writeVarint(bytes, writeVarint(bytes, used, main), sub);
+    if (used + versionBytesMax <= listBytes) return;
+    full.push(bytes.subarray(0, used));
+    bytes = Buffer.allocUnsafe(listBytes);
+    used = 0;
+  };
+  for (let step = await rows.next(take); step !== 'end'; step = await rows.next(take)) {
+    if (step === 'failed') walkedStores.add(backend);
+    if (step !== 'more') throw new RetainedRowsChangedError();
+    yield* full.splice(0);
+  }
+  if (used > 0) yield bytes.subarray(0, used);
+}
+
+async function* listByIndexWalk(store: CompactedStore, below: number, clock: Clock): AsyncGenerator<Uint8Array, void> {
+  const { backend, compactRev } = store;
+  const cursor = backend.cursor({ key: emptyBytes, end: emptyBytes }, compactRev, { pauses: true });
+  const list = acquireVersionList();
+  try {
+    for (let isMore = true; isMore;) {
+      const until = clock.mono() + timeSliceMs;
+      const bytes = Buffer.allocUnsafe(listBytes);
+      let used = 0;
+      while (isMore && used + versionBatchMax * versionBytesMax <= listBytes && clock.mono() < until) {
+        list.count = 0;
+        cursor.fill(list, versionBatchMax);
+        isMore = list.count === versionBatchMax || cursor.isPaused === true;
+        used = write(list, below, bytes, used);
+      }
+      if (used > 0) yield bytes.subarray(0, used);
+      await new Promise<void>((resolve) => clock.defer(resolve));
+      if (isMore && (store.compactRev !== compactRev || store.backend !== backend)) throw new RetainedRowsChangedError();
+    }
+  } finally {
+    releaseVersionList(list);
+  }
+}
+
+function write({ main, sub, count }: VersionList, below: number, into: Buffer, from: number): number {
+  let at = from;
+  for (let i = 0; i < count; i++)
+    if ((main[i] as number) < below) at = writeVarint(into, writeVarint(into, at, main[i] as number), sub[i] as number);
+  return at;
+}

@@ -1,0 +1,312 @@
+/**
+ * Tells synced watchers of each revision as it is written.
+ *
+ * Telling very many watchers of one key takes several turns. Revisions that are written meanwhile
+ * wait, and then go out together: each watcher gets one delivery with the events of all of them.
+ * Before that the announcer rests, so that telling watchers takes at most a quarter of the time and
+ * other calls are served. So neither writers nor watchers fall behind, however many watchers a key
+ * has.
+ */
+import { bytesToLatin1 } from '../../base/bytes.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { SharedWatchEvents } from './change-events.ts';
+import { RowRepairPendingError, type WatchEvent } from './types.ts';
+import type { WatchHub } from './watch-hub.ts';
+import type { WatchMatcher } from './watch-matcher.ts';
+import type { WatchStream } from './watch-stream.ts';
+import type { Watcher } from './watcher.ts';
+import type { WrittenKeyChange } from './write-txn.ts';
+
+/** Watchers that are matched or told between two looks at the clock; they take some 0.1 ms. */
+const watchersPerStep = 64;
+/** Events in deliveries between two looks at the clock. */
+const eventsPerStep = 1000;
+/**
+ * Limits for the changes that wait while watchers are told of earlier ones. Beyond them nothing more
+ * may be written.
+ */
+export const pendingWatchChangesMax = 1000;
+export const pendingWatchBytesMax = 1 << 20;
+
+/**
+ * After a round that took longer, the announcer rests three times as long, but not longer than
+ * `watchNotifierPauseMsMax`, and not while writers wait for it.
+ */
+const longRoundMs = 5;
+export const watchNotifierPauseMsMax = 100;
+
+/** Pairs of a change and a watcher that `mayHaveUndelivered` compares at most; they take some 0.2 ms. */
+const comparedPairsMax = 2500;
+
+type Hub = Pick<WatchHub, 'answerProgress' | 'enter' | 'previous' | 'send'>;
+
+interface Revision {
+  readonly changes: readonly WrittenKeyChange[];
+  readonly rev: number;
+}
+
+const noRevisions: readonly Revision[] = [];
+
+/** Tells a watcher what it wants of the news. Returns the number of events. */
+type NotifyWatcher = (w: Watcher) => number;
+
+export class SyncedWatcherNotifier {
+  readonly #hub: Hub;
+  readonly #synced: WatchMatcher<Watcher>;
+  readonly #clock: Clock;
+  readonly #turns: CooperativeScheduler;
+  readonly #found: Watcher[] = [];
+  /** Changes of the revision that is being written. */
+  #gathered: WrittenKeyChange[] = [];
+  /**
+   * Watchers that became synced while a revision is written over several turns; otherwise
+   * undefined.
+   */
+  #joined: Watcher[] | undefined;
+  #pending: Revision[] = [];
+  #pendingChanges = 0;
+  #pendingBytes = 0;
+  #work: CooperativeTask | undefined;
+  /** The revisions of the current round. */
+  #notifying: readonly Revision[] = noRevisions;
+  #pause: Timer | undefined;
+
+  constructor(hub: Hub, synced: WatchMatcher<Watcher>, clock: Clock) {
+    this.#hub = hub;
+    this.#synced = synced;
+    this.#clock = clock;
+    this.#turns = new CooperativeScheduler(clock);
+  }
+
+  /** The first revision that some synced watchers have not been told of yet; otherwise Infinity. */
+  get firstUndeliveredRev(): number {
+    return (this.#notifying[0] ?? this.#pending[0])?.rev ?? Infinity;
+  }
+
+  /** Whether a watcher of the stream waits for an event. Also true if finding out takes too long. */
+  mayHaveUndelivered({ watchers }: WatchStream): boolean {
+    let compared = 0;
+    for (const { changes, rev } of [...this.#notifying, ...this.#pending])
+      for (const change of changes) {
+        compared += Math.max(watchers.size, 1);
+        if (compared > comparedPairsMax) return true;
+        const key = bytesToLatin1(change.key);
+        for (const w of watchers.values()) if (rev >= w.nextRev && covers(w, key)) return true;
+      }
+    return false;
+  }
+
+  /** Whether so much waits to be told that nothing more may be written. */
+  get isFull(): boolean {
+    return this.#pendingChanges >= pendingWatchChangesMax || this.#pendingBytes >= pendingWatchBytesMax;
+  }
+
+  get isHeld(): boolean {
+    return this.#joined !== undefined;
+  }
+
+  hold(): void {
+    this.#joined ??= [];
+  }
+
+  releaseHold(): void {
+    this.#joined = undefined;
+    this.#gathered = [];
+  }
+
+  /** Remembers a watcher that became synced, in case a revision is being written. */
+  joined(w: Watcher): void {
+    this.#joined?.push(w);
+  }
+
+  gather(changes: readonly WrittenKeyChange[]): void {
+    for (const change of changes) if (this.#synced.has(bytesToLatin1(change.key))) this.#gathered.push(change);
+  }
+
+  notify(changes: readonly WrittenKeyChange[], rev: number): void {
+    const gathered = this.#gathered;
+    this.#gathered = [];
+    if (this.#joined !== undefined) this.#markUnsynced(this.#joined, rev);
+    const only = changes[0];
+    if (this.#work === undefined && this.#pause === undefined && changes.length === 1 && gathered.length === 0 && only !== undefined) {
+      this.#notifySingleChange(only, rev);
+      return;
+    }
+    this.gather(changes);
+    const all = this.#gathered;
+    this.#gathered = [];
+    this.#add(gathered.length === 0 ? all : [...gathered, ...all], rev);
+  }
+
+  /** Makes watchers that became synced while the revision was written read it from the log. */
+  #markUnsynced(joined: readonly Watcher[], rev: number): void {
+    this.#joined = undefined;
+    for (const w of joined) {
+      if (w.state !== 'synced' || w.nextRev > rev) continue;
+      this.#synced.delete(w);
+      this.#hub.enter(w);
+    }
+  }
+
+  /**
+   * Whether the watcher wants a previous value that is being fetched from another member. It then reads the log from `fromRev`, the
+   * first revision that it has not been sent, and waits there.
+   */
+  #awaitsPrevious(w: Watcher, events: SharedWatchEvents, fromRev: number): boolean {
+    if (!w.prevKv) return false;
+    try {
+      events.list(true);
+      return false;
+    } catch (error) {
+      if (!(error instanceof RowRepairPendingError)) throw error;
+    }
+    if (w.state !== 'synced') return true;
+    w.news = undefined;
+    w.nextRev = Math.max(w.nextRev, fromRev);
+    this.#synced.delete(w);
+    this.#hub.enter(w);
+    return true;
+  }
+
+  /** Tells of a single change. Watchers with the same options share one list of events. */
+  #notifySingleChange(change: WrittenKeyChange, rev: number): void {
+    const found = this.#found;
+    this.#synced.find(bytesToLatin1(change.key), found);
+    if (found.length === 0) return;
+    const events = new SharedWatchEvents(this.#hub, change, rev);
+    const tell: NotifyWatcher = (w) => {
+      if (rev < w.nextRev || !w.wants(change.tombstone)) return 0;
+      if (this.#awaitsPrevious(w, events, rev)) return 0;
+      this.#hub.send(w, events.list(w.prevKv), rev);
+      return 1;
+    };
+    if (found.length > watchersPerStep) {
+      this.#notifying = [{ changes: [change], rev }];
+      this.#begin(this.#notifyWatchers(found.slice(), tell));
+    } else for (const w of found) tell(w);
+  }
+
+  #add(changes: readonly WrittenKeyChange[], rev: number): void {
+    if (changes.length === 0) return;
+    const wasFull = this.isFull;
+    this.#pending.push({ changes, rev });
+    this.#pendingChanges += changes.length;
+    for (const { key, kv } of changes) this.#pendingBytes += key.length + kv.length;
+    // A caller that did not wait, such as a member that stops, waits here. The store already has
+    // this revision, so it must count as owed before a progress request is answered.
+    if (wasFull) this.#finish();
+    else if (this.#work === undefined && (this.#pause === undefined || this.isFull)) this.#resume();
+  }
+
+  #begin(first: CooperativeTask): void {
+    this.#work = this.#rounds(first);
+    this.#turns.run(this.#work);
+  }
+
+  readonly #resume = (): void => {
+    this.#pause?.cancel();
+    this.#pause = undefined;
+    if (this.#pending.length > 0) this.#begin(this.#round());
+  };
+
+  #finish(): void {
+    while (this.firstUndeliveredRev !== Infinity) {
+      if (this.#work === undefined) this.#resume();
+      while (this.#work?.next().done === false);
+    }
+  }
+
+  /** Tells of everything that has been written, also while it works. */
+  *#rounds(first: CooperativeTask): CooperativeTask {
+    let tookMs: number;
+    let round = first;
+    do {
+      const beganMs = this.#clock.mono();
+      yield* round;
+      this.#notifying = noRevisions;
+      yield* this.#hub.answerProgress();
+      tookMs = this.#clock.mono() - beganMs;
+      round = this.#round();
+    } while (this.#pending.length > 0 && (tookMs <= longRoundMs || this.isFull));
+    this.#work = undefined;
+    if (tookMs > longRoundMs) this.#pause = this.#clock.after(Math.min(3 * tookMs, watchNotifierPauseMsMax), this.#resume);
+  }
+
+  /** Tells each watcher of all revisions that wait. */
+  *#round(): CooperativeTask {
+    const revisions = this.#pending;
+    this.#notifying = revisions;
+    this.#pending = [];
+    this.#pendingChanges = 0;
+    this.#pendingBytes = 0;
+    const touched: Watcher[] = [];
+    const found: Watcher[] = [];
+    let looked = 0;
+    for (const { changes, rev } of revisions)
+      for (const change of changes) {
+        this.#synced.find(bytesToLatin1(change.key), found);
+        const events = new SharedWatchEvents(this.#hub, change, rev);
+        for (const w of found) {
+          if (++looked % watchersPerStep === 0) yield;
+          if (rev < w.nextRev || !w.wants(change.tombstone)) continue;
+          if (this.#awaitsPrevious(w, events, revisions[0]?.rev ?? rev)) continue;
+          if (w.news === undefined) touched.push(w);
+          w.news = events.after(w.news, w.prevKv);
+        }
+      }
+    const lastRev = revisions.at(-1)?.rev ?? 0;
+    yield* this.#notifyWatchers(touched, (w) => {
+      const { news } = w;
+      w.news = undefined;
+      if (news === undefined) return 0;
+      const { deliveries } = news;
+      // If the receiver refuses one, the watcher reads the others from the log.
+      for (const events of deliveries)
+        this.#hub.send(w, events, events === deliveries.at(-1) ? lastRev : (events.at(-1) as WatchEvent).modRev);
+      return news.length;
+    });
+  }
+
+  *#notifyWatchers(watchers: readonly Watcher[], tell: NotifyWatcher): CooperativeTask {
+    let told = 0;
+    let events = 0;
+    for (const some of watchers.length > watchersPerStep ? yield* groupByStream(watchers) : [watchers])
+      for (const w of some) {
+        events += tell(w);
+        if (++told < watchersPerStep && events < eventsPerStep) continue;
+        told = 0;
+        events = 0;
+        yield;
+      }
+  }
+
+  close(): void {
+    this.#pause?.cancel();
+    this.#pause = undefined;
+    this.#pending = [];
+    this.#turns.close();
+    this.#work = undefined;
+    this.#notifying = noRevisions;
+  }
+}
+
+function covers(w: Watcher, key: string): boolean {
+  return w.single ? key === w.keyText : key >= w.keyText && (w.endText === '' || key < w.endText);
+}
+
+/**
+ * Divides watchers by their streams. The messages of one stream then follow each other and share
+ * DATA frames, which a client reads with less work than many small ones.
+ */
+function* groupByStream(watchers: readonly Watcher[]): Generator<undefined, Iterable<readonly Watcher[]>, undefined> {
+  const streams = new Map<WatchStream, Watcher[]>();
+  let looked = 0;
+  for (const w of watchers) {
+    const others = streams.get(w.stream);
+    if (others === undefined) streams.set(w.stream, [w]);
+    else others.push(w);
+    if (++looked % eventsPerStep === 0) yield;
+  }
+  return streams.values();
+}

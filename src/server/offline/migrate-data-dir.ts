@@ -1,0 +1,363 @@
+/**
+ * `migrate-from-etcd` and `migrate-to-etcd`: convert a member's data directory between the two
+ * programs. The raft log and snapshot files have the same format in both and are copied; only the
+ * store is built anew, at the same raft position. So the member keeps its id, cluster, revision,
+ * history, leases and users, and continues as after a restart.
+ *
+ * The old directory is never changed.
+ */
+import { checkJoinableClusterVersion } from '../membership/remote-cluster.ts';
+import { Metadata } from '../../api/gen/etcdserverpb.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import type { Disk } from '../../base/disk.ts';
+import { applyChangeToConfig } from '../../raft/confchange/changer.ts';
+import { decodeConfChangeEntry } from '../../raft/confchange/codec.ts';
+import { configToConfState } from '../../raft/confchange/config.ts';
+import { configFromConfState } from '../../raft/confchange/restore.ts';
+import { emptyConfState, ConfChangeType, type ConfState, type MemberId, type Snapshot } from '../../raft/types.ts';
+import { copyFileDurably, copyTreeDurably } from '../bootstrap/copy-tree.ts';
+import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { forceRefusedMarkerFile } from '../bootstrap/unsafe-force.ts';
+import { forcedSingleMarkerFile } from '../bootstrap/forced-single-marker.ts';
+import type { ClusterMember } from '../membership/cluster.ts';
+import { confStateOfMembers, readStoredMembers, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
+import { forceRemovedFileName } from '../membership/force-removed.ts';
+import { decodeMember, decodeMemberContext, formatMemberJson } from '../membership/member-json.ts';
+import { absenceLogFileName, divergedPeersFileName } from '../membership/state-file-names.ts';
+import { BoltFormatError, BoltReader } from '../../store/bbolt/bolt-reader.ts';
+import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
+import { importBolt } from '../../store/bbolt/import-bolt.ts';
+import { buildBackend } from '../../store/revlog/build-backend.ts';
+import { defaultBackendOptions } from '../../store/revlog/log-backend.ts';
+import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex } from '../../store/revlog/meta.ts';
+import { isSnapshotNotInWal } from '../snap/recover.ts';
+import { SnapshotFileError, Snapshotter } from '../snap/snapshotter.ts';
+import { WalError } from '../wal/errors.ts';
+import { lostEntriesFileName } from '../wal/lost-entries.ts';
+import { listWalSegments, readWal, type WalReplayResult, walSegmentsFromIndex } from '../wal/replay.ts';
+import { makeDirsDurably, parentDirPath } from '../../store/files.ts';
+import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { openMemberDir } from './member-dir.ts';
+import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
+import { walHasV2Requests, writeTruncatedWal } from './truncated-wal.ts';
+import { readStorageVersion } from './snapshot-status.ts';
+import { openReadOnlyStore } from './store.ts';
+import type { OfflineToolContext } from './tool-context.ts';
+import { writeStoreAsBoltFile } from './write-bolt.ts';
+
+export interface DataDirMigrationOptions {
+  readonly dataDir: string;
+  /** Empty when the log is inside the data directory. */
+  readonly walDir: string;
+  /** The new directory; must be empty or absent. */
+  readonly to: string;
+  /** Empty for a log inside the new directory. */
+  readonly toWalDir: string;
+  /**
+   * Whether all members of the cluster are stopped and converted, which is required for clusters of
+   * old versions.
+   */
+  readonly wholeCluster?: boolean;
+}
+
+export interface DataDirMigrationResult {
+  readonly memberId: MemberId;
+  readonly clusterId: bigint;
+  readonly revision: number;
+  readonly rows: number;
+  /** The store's position in the raft log, where the member continues. */
+  readonly consistentIndex: number;
+}
+
+/** Length of one slice of the import, ms. */
+const importSliceMs = 50;
+
+/** @throws OfflineToolError */
+export function migrateFromEtcd(tool: OfflineToolContext, options: DataDirMigrationOptions): Promise<DataDirMigrationResult> {
+  return migrateDataDir(tool, options, 'etcd', (old, raft, paths) => buildStoreFromEtcdDb(tool, old, raft, paths.backendDir));
+}
+
+/**
+ * Refuses to convert a single member of an old cluster. A 3.7 member publishes its name with an
+ * entry at which a 3.4 member crashes, again at each start; and 3.7 cannot read the entry with
+ * which 3.5 members publish theirs.
+ * @throws OfflineToolError for the database of such a cluster
+ */
+function refuseOldCluster(tool: OfflineToolContext, database: string): void {
+  const file = tool.disk.open(database, { write: false });
+  try {
+    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const version = [...store.entries('cluster')].find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
+    if (version === undefined || checkJoinableClusterVersion(utf8Text(version)) === undefined || readMembers(store).length < 2) return;
+  } finally {
+    file.close();
+  }
+  throw new OfflineToolError(
+    'this is one of several members of a cluster older than 3.6, which would stop beside it: upgrade the cluster first, or stop and move all members ' +
+      'and say so with --whole-cluster',
+  );
+}
+
+/** Builds a store in `dir` from etcd's database in `old`. @throws OfflineToolError, BoltError */
+export async function buildStoreFromEtcdDb(
+  tool: OfflineToolContext,
+  old: DataDirPaths,
+  raft: PersistedRaftState,
+  dir: string,
+): Promise<{ readonly rows: number; readonly revision: number; readonly consistentIndex: number }> {
+  const file = tool.disk.open(findEtcdDatabase(tool, old, raft), { write: false });
+  try {
+    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const position = readStorePosition(store, raft);
+    const confState = confStateAt(raft, store, position.index);
+    const builder = buildBackend({ ...defaultBackendOptions, disk: tool.disk, clock: tool.clock, log: tool.storageLog, dir });
+    const { rows, last } = await importBolt(store, builder, {
+      clock: tool.clock,
+      sliceMs: importSliceMs,
+      entry: (bucket, _key, value) => (bucket === 'members' ? withRole(value, confState) : value),
+      progress: (bytes) => tool.progress?.({ what: 'copy', bytes, totalBytes: store.reader.sizeBytes }),
+    });
+    builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(position.term));
+    // After a restore, etcd keeps the former members here until the next change. Our store reads
+    // its members from here, so write the current ones.
+    builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(confState));
+    await builder.finish();
+    return { rows, revision: last?.main ?? 1, consistentIndex: position.index };
+  } finally {
+    file.close();
+  }
+}
+
+/** @throws OfflineToolError */
+export function migrateToEtcd(tool: OfflineToolContext, options: DataDirMigrationOptions): Promise<DataDirMigrationResult> {
+  return migrateDataDir(tool, options, 'tsetcd', async (old, raft, paths) => {
+    const store = await openReadOnlyStore(tool, old.backendDir, { locked: true });
+    try {
+      const position = readStorePosition(store, raft);
+      await writeStoreAsBoltFile(tool, store, paths.backendDir);
+      if (walHasV2Requests(raft.wal, position.index)) await writeTruncatedWal(tool, paths, { wal: raft.wal, store, position });
+      let rows = 0;
+      let revision = 1;
+      const scan = store.rows();
+      for (let row = scan.next(); row !== undefined; row = scan.next()) {
+        rows++;
+        revision = row.main;
+      }
+      scan.close();
+      return { rows, revision, consistentIndex: position.index };
+    } finally {
+      store.close();
+    }
+  });
+}
+
+/** The raft log and snapshots of the old directory. */
+export interface PersistedRaftState {
+  readonly wal: WalReplayResult;
+  readonly snapshot: Snapshot | undefined;
+  readonly snapshotIndex: number;
+  readonly snapshotTerm: number;
+}
+
+type StoreMigration = (old: DataDirPaths, raft: PersistedRaftState, paths: DataDirPaths) => Promise<Omit<DataDirMigrationResult, 'memberId' | 'clusterId'>>;
+
+function migrateDataDir(tool: OfflineToolContext, options: DataDirMigrationOptions, kind: 'etcd' | 'tsetcd', moveStore: StoreMigration): Promise<DataDirMigrationResult> {
+  return withOfflineToolErrors(async () => {
+    const { disk } = tool;
+    const to = stripTrailingSlashes(options.to);
+    const toWalDir = options.toWalDir === '' ? '' : stripTrailingSlashes(options.toWalDir);
+    const old = await openMemberDir(tool, options.dataDir, options.walDir, { reads: true });
+    let made: IncompleteDataDir | undefined;
+    try {
+      // After a clean stop, tsetcd leaves etcd's file here, and its own store beside it.
+      const left = kind === 'tsetcd' && disk.stat(`${old.paths.backendDir}.store`) !== undefined;
+      if (old.kind !== kind && !left)
+        throw new OfflineToolError(
+          kind === 'etcd'
+            ? `${old.paths.dataDir} is a data directory of tsetcd already`
+            : `${old.paths.dataDir} is a data directory of etcd already`,
+        );
+      checkNewDataDir(disk, to, toWalDir);
+      const raft = readRaftState(tool, old.paths);
+      const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(raft.wal.metadata);
+      if (kind === 'etcd' && options.wholeCluster !== true) refuseOldCluster(tool, findEtcdDatabase(tool, old.paths, raft));
+      made = createIncompleteDataDir(disk, to, toWalDir);
+      const { paths } = made;
+      const moved = await moveStore(old.paths, raft, paths);
+      copyTreeDurably(disk, `${old.paths.dataDir}/fixtures`, `${paths.dataDir}/fixtures`);
+      if (disk.stat(paths.walDir) === undefined) copyRaft(disk, old.paths, paths, raft.snapshotIndex);
+      copyStateFiles(disk, old.paths, paths);
+      made.complete();
+      return { memberId, clusterId, ...moved };
+    } finally {
+      made?.release();
+      old.release();
+    }
+  });
+}
+
+/** @throws OfflineToolError */
+export function readRaftState(tool: Pick<OfflineToolContext, 'disk' | 'storageLog'>, paths: DataDirPaths): PersistedRaftState {
+  const { disk, storageLog: log } = tool;
+  if (disk.stat(paths.walDir) === undefined || listWalSegments(disk, paths.walDir).length === 0)
+    throw new OfflineToolError(`stat ${paths.walDir}: no such file or directory`, {
+      hint: 'a WAL that lies elsewhere is given with --wal-dir',
+    });
+  try {
+    const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
+    for (const name of snapshotter.names()) {
+      const wal = readWalAfterSnapshot(disk, paths.walDir, name);
+      if (wal !== undefined) return { wal, snapshot: snapshotter.read(name), snapshotIndex: name.index, snapshotTerm: name.term };
+    }
+    return { wal: readWal(disk, paths.walDir, { index: 0, term: 0 }), snapshot: undefined, snapshotIndex: 0, snapshotTerm: 0 };
+  } catch (error) {
+    if (error instanceof WalError || error instanceof SnapshotFileError) throw new OfflineToolError(error.message, { cause: error });
+    throw error;
+  }
+}
+
+/**
+ * Reads the log after a snapshot, which is all that a start needs; older segments may be missing or
+ * damaged. Undefined when the log does not contain the snapshot's position.
+ */
+function readWalAfterSnapshot(disk: Disk, walDir: string, { index, term }: { readonly index: number; readonly term: number }): WalReplayResult | undefined {
+  try {
+    return readWal(disk, walDir, { index, term });
+  } catch (error) {
+    if (isSnapshotNotInWal(error)) return undefined;
+    throw error;
+  }
+}
+
+/** The store's position in the raft log, verified with the log. @throws OfflineToolError */
+function readStorePosition(store: StoreContent, raft: PersistedRaftState): { readonly index: number; readonly term: number } {
+  let index = 0;
+  let term = 0;
+  for (const [key, value] of store.walk('meta')) {
+    if (utf8Text(key) === 'consistent_index' && value.length === 8) index = decodeMetaIndex(value);
+    if (utf8Text(key) === 'term' && value.length === 8) term = decodeMetaIndex(value);
+  }
+  if (index < raft.snapshotIndex)
+    throw new OfflineToolError(
+      `failed to find database snapshot file (snap: snapshot file doesn't exist): ${store.path} reaches raft index ${index}, but the newest snapshot is at ${raft.snapshotIndex}`,
+    );
+  if (index > raft.wal.lastIndex)
+    throw new OfflineToolError(`the raft log ends at index ${raft.wal.lastIndex}, before what ${store.path} holds (${index})`);
+  const inLog = index === raft.snapshotIndex ? raft.snapshotTerm : raft.wal.entries[index - raft.snapshotIndex - 1]?.Term;
+  // etcd 3.4 and older stored no term.
+  if (term !== 0 && inLog !== undefined && inLog !== term)
+    throw new OfflineToolError(`${store.path} and the raft log do not belong together: index ${index} has term ${term} and ${inLog}`);
+  return { index, term: inLog ?? term };
+}
+
+/**
+ * The voters after all entries up to `index`, as far as the store's member list shows them. In
+ * stores of etcd 3.5, which name no version, a promoted member may still be a learner, so the log
+ * is used, too.
+ *
+ * @throws OfflineToolError
+ */
+function confStateAt(raft: PersistedRaftState, store: StoreContent, index: number): ConfState {
+  const members = readMembers(store);
+  if (members.length > 0 && readStorageVersion(store.entries('meta')) !== '') return confStateOfMembers(members);
+  const logged = loggedConfState(raft, index);
+  return members.length === 0 ? logged : confStateWithoutUnknownIds(logged, new Set(members.map((m) => m.id)));
+}
+
+/** @throws BoltFormatError  for malformed entries, since the format has no checksums */
+function readMembers(store: StoreContent): ClusterMember[] {
+  try {
+    return readStoredMembers(store);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new BoltFormatError({ path: store.path, what: `bucket members: ${error.message}` });
+  }
+}
+
+/** A member's entry, with a promotion that etcd 3.5 did not record. */
+function withRole(entry: Uint8Array, confState: ConfState): Uint8Array {
+  const member = decodeMember(entry);
+  return member.isLearner && confState.voters.includes(member.id) ? utf8Bytes(formatMemberJson({ ...member, isLearner: false })) : entry;
+}
+
+/**
+ * The configuration by the log alone. It may contain ids that never became members, since the log
+ * does not show whether a change was refused at apply.
+ */
+function loggedConfState(raft: PersistedRaftState, index: number): ConfState {
+  const start = configFromConfState(raft.snapshot?.metadata?.confState ?? emptyConfState());
+  if (start.config === undefined) throw new OfflineToolError(`the snapshot's configuration cannot be: ${start.refused}`);
+  let { config } = start;
+  for (const entry of raft.wal.entries) {
+    if (entry.Index > index) break;
+    const change = decodeConfChangeEntry(entry);
+    if (change === undefined) continue;
+    // An existing id is never added again; only a learner may be promoted.
+    const changes = change.changes.filter(
+      ({ type, nodeId }) =>
+        !(type === ConfChangeType.ConfChangeAddLearnerNode && config.voters.has(nodeId)) &&
+        !(type === ConfChangeType.ConfChangeAddNode && config.learners.has(nodeId) && !isPromotion(change.context)),
+    );
+    if (changes.length < change.changes.length && changes.length === 0) continue;
+    config = applyChangeToConfig(config, { ...change, changes }).config ?? config;
+  }
+  return configToConfState(config);
+}
+
+function isPromotion(context: Uint8Array): boolean {
+  try {
+    return decodeMemberContext(context).isPromote;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * The path of etcd's database. If a crash happened after a snapshot was received, this is the file
+ * that came with it.
+ */
+function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: PersistedRaftState): string {
+  const received = new Snapshotter({ disk: tool.disk, dir: old.snapDir, log: tool.storageLog }).databasePath(raft.snapshotIndex);
+  if (tool.disk.stat(received) === undefined) return old.backendDir;
+  const file = tool.disk.open(old.backendDir, { write: false });
+  try {
+    const current = new BoltStore(new BoltReader(file));
+    for (const [key, value] of current.walk('meta'))
+      if (utf8Text(key) === 'consistent_index' && value.length === 8 && decodeMetaIndex(value) >= raft.snapshotIndex) return old.backendDir;
+    return received;
+  } finally {
+    file.close();
+  }
+}
+
+/**
+ * Copies the snapshots, and the raft log from the newest one on. Older segments are omitted: etcd
+ * reads every segment it finds, and these may be damaged or have gaps.
+ */
+function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotIndex: number): void {
+  for (const name of disk.list(from.snapDir))
+    if (/^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/.test(name)) copyFileDurably(disk, `${from.snapDir}/${name}`, `${to.snapDir}/${name}`);
+  copyWal(disk, from.walDir, to.walDir, snapshotIndex);
+}
+
+/**
+ * Copies the notes that decide whether the member may start, and whom it believes after a rescue. An etcd
+ * ignores them, but the directory may be converted back.
+ */
+function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void {
+  for (const name of [forceRemovedFileName, forcedSingleMarkerFile, forceRefusedMarkerFile, divergedPeersFileName, absenceLogFileName])
+    copyTreeDurably(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);
+  copyTreeDurably(disk, `${from.walDir}/${lostEntriesFileName}`, `${to.walDir}/${lostEntriesFileName}`);
+  disk.syncDir(to.walDir);
+}
+
+/** Copies and syncs the log in a temporary folder, and renames that at the end. */
+function copyWal(disk: Disk, from: string, to: string, snapshotIndex: number): void {
+  const building = `${to}.tmp`;
+  disk.removeTree(building);
+  makeDirsDurably(disk, building, 0o700);
+  for (const { name } of walSegmentsFromIndex(disk, from, snapshotIndex)) copyFileDurably(disk, `${from}/${name}`, `${building}/${name}`);
+  disk.syncDir(building);
+  disk.rename(building, to);
+  disk.syncDir(parentDirPath(to));
+}

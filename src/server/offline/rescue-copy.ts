@@ -1,0 +1,232 @@
+/**
+ * Copies a data directory before a rescue changes it.
+ *
+ * When an interrupted rescue is repeated, it finds its own copy and keeps it, since that shows the
+ * directory before the first attempt. A copy from an earlier accident shows an older state, so the
+ * new copy gets another name. The raft log tells them apart: until something is written, it only gets
+ * entries that belong to the rescue and the start after it.
+ */
+import { equalBytes } from '../../base/bytes.ts';
+import { type Disk, DiskError } from '../../base/disk.ts';
+import type { LocalRaftLog } from '../bootstrap/bootstrap-options.ts';
+import { copyTreeDurably } from '../bootstrap/copy-tree.ts';
+import { type DataDirPaths, resolveDataDirPaths } from '../bootstrap/data-dir.ts';
+import { isForcedStartEntry, findRejoinableMembers } from '../bootstrap/reversible-force.ts';
+import { type Entry, EntryType } from '../../raft/types.ts';
+import { parentDirPath } from '../../store/files.ts';
+import { formatDiskError, withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { type PersistedRaftState, readRaftState } from './migrate-data-dir.ts';
+import type { OfflineToolContext } from './tool-context.ts';
+
+/** Maximum number of copies beside one directory; more can hardly belong to one member. */
+const copiesMax = 1000;
+
+/** The path of a copy, and its log. */
+interface RescueCopy {
+  readonly copy: string;
+  readonly raft: PersistedRaftState;
+}
+
+type Reader = Pick<OfflineToolContext, 'disk' | 'storageLog'>;
+
+/** The preferred name of a copy, and whether its log lies beside it. */
+interface CopyLocation {
+  readonly wanted: string;
+  readonly logIsElsewhere: boolean;
+}
+
+/** The default name for the copy of a data directory. */
+export const defaultRescueCopyPath = (dataDir: string): string => `${dataDir}.${copySuffix}`;
+
+const copySuffix = 'before-rescue';
+/** The name of a copy inside the data directory, for when none can be created beside it. */
+const innerRescueCopyPath = (dataDir: string): string => `${dataDir}/${copySuffix}`;
+/**
+ * Whether an entry of a data directory does not belong to the member: a copy, or a folder that file
+ * systems create at their top.
+ */
+const isForeign = (name: string): boolean => name.startsWith(copySuffix) || name === 'lost+found';
+
+/**
+ * Copies a data directory, or finds an existing copy of exactly this state.
+ *
+ * @param wanted  the preferred name; if it is taken, a number is added. If nothing can lie there,
+ * the copy lies in the data directory itself
+ * @returns the name of the copy; a log in another directory is copied to `NAME.wal`
+ * @throws OfflineToolError, DiskError
+ */
+export function ensureRescueCopy(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, wanted: string): string {
+  const { disk } = tool;
+  // The rescue will not change a log that it cannot read, so no copy is needed.
+  const kept = findMatchingCopy(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));
+  if (kept !== undefined) return kept.copy;
+  const inside = innerRescueCopyPath(paths.dataDir);
+  const places = canCreateCopyAt(disk, paths.dataDir, wanted) ? [wanted] : [inside, wanted];
+  let full: DiskError | undefined;
+  for (const place of places)
+    try {
+      return copyTo(tool, paths, logIsElsewhere, place);
+    } catch (error) {
+      // The volume may be full, but there may be space beside the data directory.
+      if (!(error instanceof DiskError) || (full === undefined && error.code !== 'ENOSPC')) throw error;
+      full ??= error;
+    }
+  throw new OfflineToolError(
+    `nothing was changed, since there is no place for a copy of ${paths.dataDir}${full === undefined ? '' : ` (${formatDiskError(full)})`}. ` +
+      'Free some space there, or copy the directory to a larger disk, and rescue and start it there',
+    { cause: full },
+  );
+}
+
+/** What a copy needs, and what is free for it, in bytes. */
+export interface RescueCopySpace {
+  /** At most: the unused rest of a log segment takes no space. */
+  readonly bytes: number;
+  readonly freeBytes: number;
+}
+
+/** @throws OfflineToolError */
+export function measureRescueCopySpace({ disk }: OfflineToolContext, options: { readonly dataDir: string; readonly walDir: string }): Promise<RescueCopySpace> {
+  const { dataDir, walDir } = options;
+  const sizeOf = (path: string): number => {
+    const stat = disk.stat(path);
+    return stat?.isDirectory === true ? sumOf(path, disk.list(path)) : (stat?.bytes ?? 0);
+  };
+  const sumOf = (path: string, names: readonly string[]): number => names.reduce((sum, name) => sum + sizeOf(`${path}/${name}`), 0);
+  return withOfflineToolErrors(() => ({
+    bytes:
+      sumOf(
+        dataDir,
+        disk.list(dataDir).filter((name) => !isForeign(name)),
+      ) + (walDir === '' ? 0 : sizeOf(walDir)),
+    freeBytes: disk.freeBytes(dataDir),
+  }));
+}
+
+function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, place: string): string {
+  const { disk } = tool;
+  const names = candidateNames(place);
+  const isTaken = (name: string): boolean => disk.stat(name) !== undefined || (logIsElsewhere && disk.stat(rescueCopyWalPath(name)) !== undefined);
+  // Also when earlier ones were removed: the highest number is the newest copy.
+  const copy = names[names.findLastIndex(isTaken) + 1];
+  if (copy === undefined) throw new OfflineToolError(`${copiesMax} copies lie at ${place}.*: remove those that nobody needs`);
+  // Copy the directory last: its presence shows that the copy is complete.
+  if (logIsElsewhere) copyDirAtomically(tool, paths.walDir, rescueCopyWalPath(copy));
+  try {
+    copyDirAtomically(tool, paths.dataDir, copy);
+  } catch (error) {
+    if (logIsElsewhere) disk.removeTree(rescueCopyWalPath(copy));
+    throw error;
+  }
+  return copy;
+}
+
+/**
+ * The copy from before a rescue, if nothing was written since; its log can still be compared with the
+ * logs of others. Undefined without such a rescue, or when its copy is gone.
+ */
+export function findPreRescueCopy(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, own: PersistedRaftState): RescueCopy | undefined {
+  const kept = findMatchingCopy(tool, paths.dataDir, { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere }, own);
+  return kept === undefined || kept.raft.wal.lastIndex === own.wal.lastIndex ? undefined : kept;
+}
+
+/**
+ * The copy that the member has run with instead of its rescued directory, in which nothing was written.
+ * That is how it returns when the others have come back. The copy is then the newer one.
+ */
+export function findRescueCopyInUse(tool: Reader, paths: DataDirPaths, logIsElsewhere: boolean, own: LocalRaftLog): string | undefined {
+  if (findRejoinableMembers(own.wal.entries).length === 0) return undefined;
+  const where = { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere };
+  // Beside a copy of the latest rescue, the others are from earlier accidents.
+  if (findMatchingCopy(tool, paths.dataDir, where, own) !== undefined) return undefined;
+  return findCopy(tool, paths.dataDir, where, (raft) => equalBytes(raft.wal.metadata, own.wal.metadata) && hasMore(raft, own))?.copy;
+}
+
+/** Whether a log ends with an entry that the other lacks, as far as that can still be told. */
+function hasMore(kept: PersistedRaftState, own: LocalRaftLog): boolean {
+  const { lastIndex } = kept.wal;
+  if (lastIndex > own.wal.lastIndex) return true;
+  const [last, there] = [entryAt(kept, lastIndex), entryAt(own, lastIndex)];
+  // The entries of a rescue have a term that the others may still use.
+  return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
+}
+
+const entryAt = ({ wal, snapshotIndex }: LocalRaftLog, index: number): Entry | undefined => wal.entries[index - snapshotIndex - 1];
+
+const candidateNames = (wanted: string): string[] => Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
+/**
+ * Whether the copy can have this name. The parent of a data directory often belongs to root; or the
+ * directory is a mounted volume, and its parent belongs to another file system, which may be too
+ * small, or disappear with its container.
+ */
+function canCreateCopyAt(disk: Disk, dataDir: string, copy: string): boolean {
+  const [inside, beside] = [`${innerRescueCopyPath(dataDir)}.try`, `${copy}.try`];
+  try {
+    disk.mkdir(inside, 0o700);
+    disk.rename(inside, beside);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    disk.removeTree(inside);
+    return false;
+  }
+  disk.removeTree(beside);
+  return true;
+}
+
+export const rescueCopyWalPath = (copy: string): string => `${copy}.wal`;
+
+/**
+ * Finds the copy that shows the directory as it is now, or as it was before an interrupted or just
+ * finished rescue.
+ */
+function findMatchingCopy(tool: Reader, dataDir: string, where: CopyLocation, own: LocalRaftLog): RescueCopy | undefined {
+  return findCopy(tool, dataDir, where, (raft) => isPreRescueState(raft, own));
+}
+
+function findCopy(tool: Reader, dataDir: string, { wanted, logIsElsewhere }: CopyLocation, fits: (raft: PersistedRaftState) => boolean): RescueCopy | undefined {
+  for (const copy of [...candidateNames(wanted), ...candidateNames(innerRescueCopyPath(dataDir))]) {
+    if (tool.disk.stat(copy) === undefined) continue;
+    const raft = readCopy(tool, resolveDataDirPaths({ dataDir: copy, walDir: logIsElsewhere ? rescueCopyWalPath(copy) : '' }));
+    if (raft !== undefined && fits(raft)) return { copy, raft };
+  }
+  return undefined;
+}
+
+/** Undefined when the folder contains no log. */
+function readCopy(tool: Reader, paths: DataDirPaths): PersistedRaftState | undefined {
+  try {
+    return readRaftState(tool, paths);
+  } catch (error) {
+    if (error instanceof OfflineToolError || (error as DiskError).code !== undefined) return undefined;
+    throw error;
+  }
+}
+
+function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean {
+  const { lastIndex } = kept.wal;
+  const term = raftTermAtIndex(own, lastIndex);
+  const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
+  // A member that went on with this copy instead, beside the others, has other entries there.
+  const isRescue = since[0] === undefined || since[0].Type === EntryType.EntryConfChange;
+  return term !== undefined && term === raftTermAtIndex(kept, lastIndex) && !hasMore(kept, own) && isRescue && since.every(isForcedStartEntry);
+}
+
+/** The term of the entry at an index; undefined when the log does not have it, or no longer. */
+export const raftTermAtIndex = (raft: LocalRaftLog, index: number): number | undefined =>
+  index === raft.snapshotIndex ? raft.snapshotTerm : entryAt(raft, index)?.Term;
+
+/** Copies a folder; it appears under its name only when it is complete. */
+function copyDirAtomically({ disk }: OfflineToolContext, from: string, to: string): void {
+  const part = `${to}.part`;
+  disk.removeTree(part);
+  try {
+    disk.mkdir(part, (disk.stat(from)?.mode ?? 0o700) & 0o777);
+    for (const name of disk.list(from)) if (!isForeign(name)) copyTreeDurably(disk, `${from}/${name}`, `${part}/${name}`);
+    disk.syncDir(part);
+  } catch (error) {
+    disk.removeTree(part);
+    throw error;
+  }
+  disk.rename(part, to);
+  disk.syncDir(parentDirPath(to));
+}

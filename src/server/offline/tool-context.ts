@@ -1,0 +1,37 @@
+/** What every offline tool needs from its caller. */
+import type { Clock } from '../../base/clock.ts';
+import type { Disk } from '../../base/disk.ts';
+import type { Log } from '../../base/log.ts';
+import type { HostResolver } from '../bootstrap/url-comparer.ts';
+import type { SkippedCorruptionReporter } from './salvage.ts';
+
+export interface OfflineToolContext {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** Messages for the user, as in etcdutl. */
+  readonly log: Log;
+  /** Messages of the store and the raft log. */
+  readonly storageLog: Log;
+  /**
+   * How long to wait while another process uses the data directory, ms; 0 = forever. etcdutl's
+   * `--timeout`.
+   */
+  readonly lockTimeoutMs: number;
+  /** Looks up hosts in peer URLs. Without it, names are compared as text. */
+  readonly resolveHost?: HostResolver | undefined;
+  /** Skips and reports damaged rows. Without it, the first damaged row ends the tool. */
+  readonly salvage?: SkippedCorruptionReporter | undefined;
+  /** Called at intervals, for a progress display. */
+  readonly progress?: ((done: OfflineToolProgress) => void) | undefined;
+}
+
+export interface OfflineToolProgress {
+  readonly what: 'verify' | 'copy';
+  readonly bytes: number;
+  readonly totalBytes: number;
+}
+
+/** Lets other work on this event loop run. */
+export function yieldToEventLoop(tool: OfflineToolContext): Promise<void> {
+  return new Promise((resolve) => tool.clock.defer(resolve));
+}

@@ -1,0 +1,283 @@
+/** Requests to other members besides raft's messages. */
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../api/gen/etcdserverpb.ts';
+import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/leasepb.ts';
+import { Code, errors, type Status } from '../../api/status.ts';
+import type { MemberId } from '../../raft/types.ts';
+import type { LeaseInfo, MemberChangeCallback } from '../consensus/facade.ts';
+import type { PeerKvHash, PeerVersion } from '../consensus/peer-transport.ts';
+import { type ClusterMember } from '../membership/cluster.ts';
+import { parseMemberAgesHeader } from '../membership/member-timestamps.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
+import { decodeMembers } from '../membership/member-json.ts';
+import type { Revision } from '../../store/backend.ts';
+import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
+import { timesFileBytesMax } from '../../store/times/times-file.ts';
+import type { PeerHttpResponse, PeerRequestOptions, PeerClient } from './peer-client.ts';
+import type { PartitionReport } from './removal-notices.ts';
+import { type PeerStoreInventory, storeTransferJsonBytesMax, parsePeerStoreInventory, storeTransferUrlPath } from './snapshot/store-transfer-format.ts';
+
+/** The path at which a member reports its own id. etcd does not have it. */
+export const memberIdUrlPath = '/members/own-id';
+/** In that answer: what the member says about others (`PartitionReport`). */
+export const forceRemovedHeader = 'x-forced-out';
+export const absenceLogHeader = 'x-gone-on-without';
+/** The path at which a member reports the hash of a revision, and its newest revision. */
+export const hashKvUrlPath = '/members/hashkv';
+/** Asks for the newest revision alone: no row is hashed up to a negative one. An etcd reads all rows. */
+const newestRevisionOnly = -1;
+/**
+ * Longest answer with a lease's time to live, in bytes, which may list all its keys; etcd's limit.
+ */
+const leaseBytesMax = 100 * 1024 * 1024;
+/** Longest row, in bytes: more than any --max-request-bytes in use. */
+const rowBytesMax = 100 * 1024 * 1024;
+/** Longest answer that is a single line or a list of members, in bytes. */
+const smallBytesMax = 4 * 1024 * 1024;
+/** The texts with which a leader refuses a promotion. */
+const notReady = 'can only promote a learner member which is in sync with leader';
+const notLearner = 'can only promote a learner member';
+
+/** @param done  receives the error when there is no version */
+export function fetchPeerVersion(client: PeerClient, timeoutMs: number, done: (version: PeerVersion | undefined, error: string) => void): void {
+  client.ask({ method: 'GET', path: '/version', timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
+    const version = answer?.status === 200 ? parsePeerVersion(answer.body.toString('utf8')) : undefined;
+    done(version, error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`);
+  });
+}
+
+export function parsePeerVersion(text: string): PeerVersion | undefined {
+  try {
+    const o = JSON.parse(text) as { etcdserver?: unknown; etcdcluster?: unknown };
+    return typeof o.etcdserver === 'string' && typeof o.etcdcluster === 'string'
+      ? { server: o.etcdserver, cluster: o.etcdcluster }
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Asks a member for the members that it knows. */
+export function fetchPeerMembers(client: PeerClient, timeoutMs: number, done: (members: readonly ClusterMember[] | undefined) => void): void {
+  client.ask({ method: 'GET', path: '/members', timeoutMs, bytesMax: smallBytesMax }, (_error, answer) =>
+    done(answer?.status === 200 ? parseMembersResponse(answer.body.toString('utf8')) : undefined),
+  );
+}
+
+/** Asks a member what it says about others. An etcd does not tell. */
+export function fetchPartitionReport(client: PeerClient, timeoutMs: number, done: (standing: PartitionReport | undefined) => void): void {
+  client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs, bytesMax: smallBytesMax }, (_error, answer) => {
+    if (answer?.status !== 200) return done(undefined);
+    const { date = '', [forceRemovedHeader]: forcedOut, [absenceLogHeader]: goneOnWithout } = answer.headers;
+    done({ forcedOut: parseMemberAgesHeader(forcedOut), goneOnWithout: parseMemberAgesHeader(goneOnWithout), nowSeconds: Date.parse(date) / 1000 });
+  });
+}
+
+interface PeerHashRequest {
+  readonly rev: number;
+  readonly clusterId: bigint;
+  readonly timeoutMs: number;
+}
+
+export function fetchPeerHashKv(client: PeerClient, options: PeerHashRequest, done: (hash: PeerKvHash | undefined) => void): void {
+  requestHashKv(client, options, (answer) => done(answer?.status === 200 ? parsePeerHash(answer.body.toString('utf8')) : undefined));
+}
+
+/**
+ * Asks for the newest revision if it is at least `from`; a lower one may be answered as `from` − 1. So an etcd
+ * need not read its rows when it has no newer ones.
+ *
+ * @param readTimeoutMs  how long an etcd may read its rows
+ */
+export function fetchPeerRevision(
+  client: PeerClient,
+  { from, readTimeoutMs, ...options }: Omit<PeerHashRequest, 'rev'> & { readonly from: number; readonly readTimeoutMs?: number },
+  done: (revision: number | undefined) => void,
+): void {
+  const reading = { ...options, timeoutMs: readTimeoutMs ?? options.timeoutMs };
+  const askNewest = (asked: typeof options): void => fetchPeerHashKv(client, { ...asked, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
+  client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
+    if (error !== undefined || answer === undefined) return done(undefined);
+    if (answer.status !== 404) return askNewest(options);
+    requestHashKv(client, { ...reading, rev: from }, (found) => {
+      const text = found?.body.toString('utf8') ?? '';
+      if (found?.status === 200) done(parsePeerHash(text)?.revision);
+      else if (text.includes('future revision')) done(from - 1);
+      else if (text.includes('compacted')) askNewest(reading);
+      else done(undefined);
+    });
+  });
+}
+
+function requestHashKv(client: PeerClient, options: PeerHashRequest, done: (answer: PeerHttpResponse | undefined) => void): void {
+  const ask: PeerRequestOptions = {
+    method: 'GET',
+    path: hashKvUrlPath,
+    headers: { 'Content-Type': 'application/json', 'X-Etcd-Cluster-ID': formatIdAsHex(options.clusterId) },
+    body: JSON.stringify({ revision: options.rev }),
+    timeoutMs: options.timeoutMs,
+    bytesMax: smallBytesMax,
+  };
+  client.ask(ask, (_error, answer) => done(answer));
+}
+
+function parsePeerHash(text: string): PeerKvHash | undefined {
+  try {
+    const o = JSON.parse(text) as { header?: { revision?: number }; hash?: number; compact_revision?: number; hash_revision?: number };
+    return {
+      hash: o.hash ?? 0,
+      compactRevision: o.compact_revision ?? 0,
+      hashRevision: o.hash_revision ?? 0,
+      revision: o.header?.revision ?? 0,
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * @param done  gets false when the member has no such row, and undefined when it does not answer or
+ * is still starting
+ */
+export function fetchPeerRow(
+  client: PeerClient,
+  options: { readonly own: LocalMemberIdentity; readonly revision: Revision; readonly timeoutMs: number },
+  done: (copy: Buffer | false | undefined) => void,
+): void {
+  const { own, revision, timeoutMs } = options;
+  const path = `/members/row?main=${revision.main}&sub=${revision.sub}`;
+  client.ask({ method: 'GET', path, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: rowBytesMax }, (_error, answer) => {
+    done(answer?.status === 200 ? answer.body : answer?.status === 404 ? false : undefined);
+  });
+}
+
+/** Asks when revisions were written. See `PeerTransport.revisionTimes`. */
+export function fetchPeerRevisionTimes(
+  client: PeerClient,
+  options: { readonly from: number; readonly clusterId: bigint; readonly timeoutMs: number },
+  done: (times: Buffer | 'unknown' | undefined) => void,
+): void {
+  const ask: PeerRequestOptions = {
+    method: 'GET',
+    path: `/members/revision-times?from=${options.from}`,
+    headers: { 'X-Etcd-Cluster-ID': formatIdAsHex(options.clusterId) },
+    timeoutMs: options.timeoutMs,
+    bytesMax: timesFileBytesMax,
+  };
+  client.ask(ask, (_error, answer) => done(answer?.status === 200 ? answer.body : answer?.status === 404 ? 'unknown' : undefined));
+}
+
+/**
+ * Asks a member what it has of a store that it receives as files. `unknown`: it cannot receive
+ * stores as files, like etcd and older releases. Undefined: no answer.
+ */
+export function fetchPeerStoreInventory(
+  client: PeerClient,
+  options: { readonly own: LocalMemberIdentity; readonly timeoutMs: number },
+  done: (held: PeerStoreInventory | 'unknown' | undefined) => void,
+): void {
+  const { own, timeoutMs } = options;
+  client.ask({ method: 'GET', path: storeTransferUrlPath, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: storeTransferJsonBytesMax }, (_error, answer) => {
+    if (answer === undefined) done(undefined);
+    else done((answer.status === 200 ? parsePeerStoreInventory(answer.body.toString('utf8')) : undefined) ?? 'unknown');
+  });
+}
+
+export function forwardLeaseRenew(
+  client: PeerClient,
+  options: { readonly id: bigint; readonly timeoutMs: number },
+  done: (error: Status | undefined, ttl: number) => void,
+): void {
+  const body = LeaseKeepAliveRequest.encode({ ID: options.id });
+  const headers = { 'Content-Type': 'application/protobuf' };
+  client.ask(
+    { method: 'POST', path: '/leases', headers, body, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true },
+    (_error, answer) => {
+      const bad = leaseError(answer);
+      if (bad !== undefined) return done(bad, 0);
+      try {
+        const response = LeaseKeepAliveResponse.decode(answer?.body ?? new Uint8Array(0));
+        done(response.ID === options.id ? undefined : errors.noLeader, response.TTL);
+      } catch {
+        done(errors.noLeader, 0);
+      }
+    },
+  );
+}
+
+export function forwardLeaseTimeToLive(
+  client: PeerClient,
+  options: { readonly id: bigint; readonly withKeys: boolean; readonly timeoutMs: number },
+  done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
+): void {
+  const body = LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: options.id, keys: options.withKeys } });
+  const headers = { 'Content-Type': 'application/protobuf' };
+  const ask: PeerRequestOptions = {
+    method: 'POST',
+    path: '/leases/internal',
+    headers,
+    body,
+    timeoutMs: options.timeoutMs,
+    bytesMax: leaseBytesMax,
+    isForwarded: true,
+  };
+  client.ask(ask, (_error, answer) => {
+    const bad = leaseError(answer);
+    if (bad === errors.leaseNotFound) return done(undefined, { ttl: -1, grantedTtl: 0, keys: [] });
+    if (bad !== undefined) return done(bad, undefined);
+    try {
+      const response = LeaseInternalResponse.decode(answer?.body ?? new Uint8Array(0)).LeaseTimeToLiveResponse;
+      if (response === undefined || response.ID !== options.id) return done(errors.noLeader, undefined);
+      done(undefined, { ttl: response.TTL, grantedTtl: response.grantedTTL, keys: response.keys });
+    } catch {
+      done(errors.noLeader, undefined);
+    }
+  });
+}
+
+function leaseError(answer: { readonly status: number } | undefined): Status | undefined {
+  switch (answer?.status) {
+    case 200:
+      return undefined;
+    case 404:
+      return errors.leaseNotFound;
+    case 408:
+      return errors.timeoutWaitAppliedIndex;
+    default:
+      return errors.noLeader;
+  }
+}
+
+export function forwardMemberPromote(client: PeerClient, options: { readonly id: MemberId; readonly timeoutMs: number }, done: MemberChangeCallback): void {
+  const path = `/members/promote/${BigInt.asUintN(64, options.id)}`;
+  client.ask({ method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true }, (error, answer) => {
+    const text = answer?.body.toString('utf8').trim() ?? '';
+    switch (answer?.status) {
+      case 200: {
+        const members = parseMembersResponse(text);
+        if (members === undefined) return done(errors.timeout, undefined);
+        return done(undefined, { member: members.find((m) => m.id === options.id), members });
+      }
+      case 404:
+        return done(errors.memberNotFound, undefined);
+      case 408:
+        return done(errors.timeout, undefined);
+      case 412:
+        if (text.includes(notReady)) return done(errors.learnerNotReady, undefined);
+        if (text.includes(notLearner)) return done(errors.memberNotLearner, undefined);
+        return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
+      case undefined:
+        return done(error?.message.includes('timed out') === true ? errors.timeout : errors.noLeader, undefined);
+      default:
+        return done({ code: Code.Unknown, message: `member promote: unknown error(${text})` }, undefined);
+    }
+  });
+}
+
+/** Parses the list from `/members`. */
+export function parseMembersResponse(text: string): ClusterMember[] | undefined {
+  try {
+    return decodeMembers(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,70 @@
+/** The checksum by which the receiver of a store's file knows that it has what was sent. */
+import { crc32 } from 'node:zlib';
+import { parseSegmentName, recordHeaderBytes } from '../../../store/revlog/format.ts';
+
+export interface FileChecksum {
+  /** Call this with all bytes in order, in chunks of any length. */
+  push(chunk: Uint8Array): void;
+  /** 32 bits. */
+  readonly value: number;
+}
+
+export function createFileChecksum(name: string): FileChecksum {
+  return parseSegmentName(name) === undefined ? new ByteChecksum() : new RecordChecksum();
+}
+
+class ByteChecksum implements FileChecksum {
+  value = 0;
+
+  push(chunk: Uint8Array): void {
+    this.value = crc32(chunk, this.value);
+  }
+}
+
+/** A record begins with its checksum and its length, 32 bits each, little-endian. */
+const headBytes = 8;
+/** An odd number, so that a change of one record's checksum always changes the result. */
+const factor = 0x9e3779b1;
+
+/**
+ * Combines the checksums of a segment's records, in their order. The receiver checks each record
+ * against its own, so this covers every byte. Reading them all again would take a tenth of the CPU
+ * time of a transfer.
+ */
+class RecordChecksum implements FileChecksum {
+  #sum = 1;
+  /** The beginning of a record that was split between chunks. */
+  readonly #head = new Uint8Array(headBytes);
+  #headHas = 0;
+  /** Bytes of the current record that are in later chunks. */
+  #left = 0;
+
+  get value(): number {
+    return this.#sum >>> 0;
+  }
+
+  push(chunk: Uint8Array): void {
+    let at = this.#left;
+    while (at < chunk.length) {
+      if (this.#headHas === 0 && at + headBytes <= chunk.length) at += this.#take(chunk, at);
+      else {
+        this.#head[this.#headHas++] = chunk[at++] as number;
+        if (this.#headHas < headBytes) continue;
+        this.#headHas = 0;
+        at += this.#take(this.#head, 0) - headBytes;
+      }
+    }
+    this.#left = at - chunk.length;
+  }
+
+  /** @returns the record's length */
+  #take(bytes: Uint8Array, at: number): number {
+    const mixed = Math.imul(this.#sum ^ int32(bytes, at), factor);
+    this.#sum = mixed ^ (mixed >>> 15);
+    // The receiver refuses a shorter one.
+    return Math.max(recordHeaderBytes, int32(bytes, at + 4) >>> 0);
+  }
+}
+
+const int32 = (b: Uint8Array, at: number): number =>
+  (b[at] as number) | ((b[at + 1] as number) << 8) | ((b[at + 2] as number) << 16) | ((b[at + 3] as number) << 24);

@@ -1,0 +1,115 @@
+/**
+ * A file of a received store. What arrives is copied together, written in large pieces, and synced
+ * every few megabytes: a sync of a whole file would keep the disk busy for 0.1 s, and the
+ * write-ahead log would wait.
+ */
+import type { DiskError, DiskFile, DiskOp } from '../../../base/disk.ts';
+import { type SubmitDiskJob, syncEveryBytes } from '../../../store/files.ts';
+
+/**
+ * Bytes that are written at a time. Waking up a disk thread for every 64 KB that arrive would cost
+ * more than to copy them. The copy also lets the garbage collector free each chunk while it is young.
+ */
+export const incomingFileChunkBytes = 1024 * 1024;
+
+export interface IncomingStoreFileOptions {
+  readonly file: DiskFile;
+  /** The threads for writes and for syncs, so that the next piece is written during a sync. */
+  readonly write: SubmitDiskJob;
+  readonly sync: SubmitDiskJob;
+  /** Whether to keep it out of the system's page cache. */
+  readonly uncached: boolean;
+  /** Buffers of `incomingFileChunkBytes` that can be used again. */
+  readonly spare: Buffer[];
+  /** Called with the number of bytes that have become durable, or once with an error. */
+  readonly onSynced: (error: DiskError | undefined, bytes: number) => void;
+}
+
+export class IncomingStoreFile {
+  readonly #options: IncomingStoreFileOptions;
+  #chunk: Buffer | undefined;
+  #chunkUsed = 0;
+  #unsyncedBytes = 0;
+  #isFinishing = false;
+  #failed = false;
+  bytes = 0;
+
+  constructor(options: IncomingStoreFileOptions) {
+    this.#options = options;
+  }
+
+  write(chunk: Uint8Array): void {
+    for (let at = 0; at < chunk.length;) {
+      const piece = (this.#chunk ??= this.#options.spare.pop() ?? Buffer.allocUnsafeSlow(incomingFileChunkBytes));
+      const part = chunk.subarray(at, at + incomingFileChunkBytes - this.#chunkUsed);
+      piece.set(part, this.#chunkUsed);
+      this.#chunkUsed += part.length;
+      this.bytes += part.length;
+      at += part.length;
+      if (this.#chunkUsed === incomingFileChunkBytes)
+        this.#flush(() => {
+          if (this.#unsyncedBytes >= syncEveryBytes) this.#sync();
+        });
+    }
+  }
+
+  /** Writes and syncs the rest, and gives the file its name. `done` is not called after an error. */
+  finish(path: string, done: () => void): void {
+    const { file } = this.#options;
+    this.#isFinishing = true;
+    const rename = (): void =>
+      this.#run(this.#options.sync, [{ kind: 'rename', from: file.path, to: path }], () => {
+        file.close();
+        done();
+      });
+    this.#flush(() => this.#sync(rename));
+  }
+
+  /** Removes it. */
+  drop(): void {
+    const { file, write } = this.#options;
+    this.#failed = true;
+    const close = (): void => file.close();
+    if (!write([{ kind: 'unlink', path: file.path }], close)) close();
+  }
+
+  /** Writes the current piece. */
+  #flush(then: () => void): void {
+    const { file, write, spare, uncached } = this.#options;
+    const piece = this.#chunk;
+    const bytes = this.#chunkUsed;
+    this.#chunk = undefined;
+    this.#chunkUsed = 0;
+    const ops: DiskOp[] =
+      piece === undefined ? [] : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes, uncached }];
+    this.#run(write, ops, () => {
+      if (piece !== undefined) spare.push(piece);
+      this.#unsyncedBytes += bytes;
+      then();
+    });
+  }
+
+  #sync(then?: () => void): void {
+    const bytes = this.#unsyncedBytes;
+    this.#unsyncedBytes = 0;
+    this.#run(this.#options.sync, [{ kind: 'sync', file: this.#options.file }], () => {
+      this.#options.onSynced(undefined, bytes);
+      then?.();
+    });
+  }
+
+  /**
+   * Calls `then` unless this operation or an earlier one failed: after a failed sync, the next one
+   * may succeed although data is lost.
+   */
+  #run(submit: SubmitDiskJob, ops: readonly DiskOp[], then: () => void): void {
+    const isTaken = submit(ops, (error) => {
+      if (this.#failed) return;
+      if (error === undefined) return then();
+      this.#failed = true;
+      if (this.#isFinishing) this.drop();
+      this.#options.onSynced(error, 0);
+    });
+    if (!isTaken) this.#options.file.close();
+  }
+}

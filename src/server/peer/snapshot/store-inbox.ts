@@ -1,0 +1,247 @@
+/**
+ * Receives the files of the leader's store, over one connection or several.
+ *
+ *   tmp-store/N.tmp      an incomplete file; N is a counter
+ *   tmp-store/CRC.NAME   a complete file: synced, and its checksum (hexadecimal) is right
+ *   INDEX.snap.db        all of them, with an index: a store that can be opened
+ *
+ * Complete files outlast a restart, so that the transfer resumes. Only the last rename makes a store
+ * of them, so that one is there whole or not at all.
+ */
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { type Disk, DiskError, type DiskOp, type DiskThread } from '../../../base/disk.ts';
+import type { FileSizeAndCrc } from '../../../store/backend.ts';
+import { removeDirInBackground, type SubmitDiskJob } from '../../../store/files.ts';
+import { indexPageLayout } from '../../../store/index/page-format.ts';
+import { revlogFormatVersion } from '../../../store/revlog/format.ts';
+import { partialStoreDirName } from '../../snap/snapshotter.ts';
+import { IncomingStoreFile, type IncomingStoreFileOptions } from './incoming-file.ts';
+import type { StoreTransferHeader, PeerStoreInventory } from './store-transfer-format.ts';
+
+/** How long the files of an interrupted transfer are kept for the next one, ms. */
+const partialTransferRetentionMs = 10 * 60 * 1000;
+/** Room for an index that is built here, as a share of the files: it takes some 100 bytes a key. */
+const indexShare = 0.1;
+
+export interface StoreTransferInboxOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** `member/snap`. */
+  readonly dir: string;
+  /** The final path for the snapshot at an index. */
+  readonly databasePath: (index: number) => string;
+  /** Completes the index of a store, or builds it. Rejects when the store is damaged. */
+  readonly buildIndex: (dir: string) => Promise<void>;
+}
+
+/** One connection that brings files. */
+export interface StoreTransferConnection {
+  /** Raft's term in the leader's message. */
+  readonly term: number;
+  readonly cancel: (reason: string) => void;
+}
+
+export class StoreTransferInbox {
+  readonly #options: StoreTransferInboxOptions;
+  readonly #path: string;
+  readonly #held = new Map<string, FileSizeAndCrc>();
+  #delivery: StoreTransferConnection | undefined;
+  #isBusy = false;
+  #closed = false;
+  #files = 0;
+  /** Incremented when all files are dropped, so that earlier work does not add any. */
+  #epoch = 0;
+  /**
+   * Removes the received files if no transfer continues. Runs while there are files that no store
+   * consists of yet.
+   */
+  #expiry: Timer | undefined;
+  /** When something last arrived or was written, monotonic ms. */
+  #lastProgressMs = 0;
+  /** Buffers for received bytes, kept until the store is whole or given up. */
+  #spareBuffers: Buffer[] = [];
+  #writes: DiskThread | undefined;
+  /** Syncs have a thread of their own, so that further bytes are written meanwhile. */
+  #syncs: DiskThread | undefined;
+
+  constructor(options: StoreTransferInboxOptions) {
+    this.#options = options;
+    this.#path = `${options.dir}/${partialStoreDirName}`;
+    try {
+      this.#resume();
+    } catch (error) {
+      // The other files are sent again.
+      if (!(error instanceof DiskError)) throw error;
+    }
+  }
+
+  /** Takes over the complete files that an earlier process has received. @throws DiskError */
+  #resume(): void {
+    const { disk, clock } = this.#options;
+    if (disk.stat(this.#path) === undefined) return;
+    this.#lastProgressMs = clock.mono();
+    this.#expireIn(partialTransferRetentionMs);
+    for (const stored of disk.list(this.#path)) {
+      const path = `${this.#path}/${stored}`;
+      const [, crc, name] = /^([0-9a-f]{8})\.(.+\.seg)$/.exec(stored) ?? [];
+      if (name === undefined || crc === undefined || this.#held.has(name)) disk.removeTree(path);
+      else this.#held.set(name, { bytes: disk.stat(path)?.bytes ?? 0, crc: Number.parseInt(crc, 16) });
+    }
+  }
+
+  /** What a leader has to know before it sends a store. */
+  get held(): PeerStoreInventory {
+    return { format: revlogFormatVersion, index: indexPageLayout.runs, isBusy: this.#isBusy, files: Object.fromEntries(this.#held) };
+  }
+
+  /**
+   * Starts a delivery. It replaces a current one from the same leader or an earlier one. @returns
+   * false if it has to wait
+   */
+  begin(delivery: StoreTransferConnection): boolean {
+    const former = this.#delivery;
+    if (this.#isBusy || this.#closed || (former !== undefined && delivery.term < former.term)) return false;
+    this.#delivery = delivery;
+    former?.cancel('another delivery takes its place');
+    return true;
+  }
+
+  /** Called when a delivery has ended before its store was whole. */
+  ended(delivery: StoreTransferConnection): void {
+    if (this.#delivery === delivery) this.#delivery = undefined;
+  }
+
+  /**
+   * Removes the files that do not belong to the announced store.
+   * @returns undefined, or why the store cannot be received
+   * @throws DiskError
+   */
+  prepare({ bytes, kept }: StoreTransferHeader): { readonly kind: 'decode' | 'room'; readonly text: string } | undefined {
+    const { disk, dir } = this.#options;
+    if (!kept.every((name) => this.#held.has(name))) return { kind: 'decode', text: 'a file that should be here is missing' };
+    let freeBytes = disk.freeBytes(dir);
+    for (const [name, sum] of this.#held) {
+      if (kept.includes(name)) continue;
+      this.#held.delete(name);
+      freeBytes += sum.bytes;
+      this.#submit([{ kind: 'unlink', path: `${this.#path}/${storedName(name, sum.crc)}` }], () => undefined);
+    }
+    const needed = Math.ceil(bytes * (1 + indexShare));
+    if (needed > freeBytes) return { kind: 'room', text: `${needed} bytes are needed in ${dir}, and ${freeBytes} are free` };
+    if (disk.stat(this.#path) === undefined) disk.mkdir(this.#path, 0o700);
+    return undefined;
+  }
+
+  has(name: string): boolean {
+    return this.#held.has(name);
+  }
+
+  /** Begins a file. @throws DiskError */
+  create(uncached: boolean, onSynced: IncomingStoreFileOptions['onSynced']): IncomingStoreFile {
+    if (this.#expiry === undefined) this.#expireIn(partialTransferRetentionMs);
+    const path = `${this.#path}/${++this.#files}.tmp`;
+    const file = this.#options.disk.open(path, { write: true, create: true, exclusive: true });
+    return new IncomingStoreFile({ file, write: this.#submit, sync: this.#submitSync, spare: this.#spareBuffers, uncached, onSynced });
+  }
+
+  /** Called when bytes have arrived, which may be few in a long time. */
+  moved(): void {
+    this.#lastProgressMs = this.#options.clock.mono();
+  }
+
+  /** Gives a whole file its name once it is synced. `done` is not called after an error. */
+  finish(incoming: IncomingStoreFile, name: string, crc: number, done: () => void): void {
+    const { bytes } = incoming;
+    const epoch = this.#epoch;
+    incoming.finish(`${this.#path}/${storedName(name, crc)}`, () => {
+      if (epoch === this.#epoch) this.#held.set(name, { bytes, crc });
+      done();
+    });
+  }
+
+  /**
+   * All files are there: makes a store of them that can be opened, durable under its final name.
+   * @throws Error when it is damaged, or the disk refuses; the files are gone then
+   */
+  async complete(index: number, names: ReadonlySet<string>): Promise<void> {
+    const { disk, dir, databasePath, buildIndex } = this.#options;
+    this.#delivery = undefined;
+    this.#isBusy = true;
+    this.#spareBuffers = [];
+    this.#expiry?.cancel();
+    this.#expiry = undefined;
+    try {
+      const renames = [...names].map((name) => {
+        const stored = storedName(name, this.#held.get(name)?.crc ?? 0);
+        return { kind: 'rename', from: `${this.#path}/${stored}`, to: `${this.#path}/${name}` } as const;
+      });
+      await this.#run(renames);
+      // A delivery that was cancelled may have left other files.
+      for (const name of disk.list(this.#path)) if (!names.has(name)) disk.unlink(`${this.#path}/${name}`);
+      await this.#run([{ kind: 'syncDir', path: this.#path }]);
+      await buildIndex(this.#path);
+      const to = databasePath(index);
+      // There may already be a store with this index, from a delivery whose answer was lost. It has
+      // the same content, and may be in use.
+      if (disk.stat(to) === undefined) disk.rename(this.#path, to);
+      await this.#run([{ kind: 'syncDir', path: dir }]);
+    } finally {
+      this.#isBusy = false;
+      this.#drop();
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#expiry?.cancel();
+    this.#delivery?.cancel('the member stops');
+    this.#writes?.close();
+    this.#syncs?.close();
+  }
+
+  /** Returns false when the member stops. */
+  readonly #submit: SubmitDiskJob = (ops, done) => {
+    if (this.#closed) return false;
+    this.moved();
+    this.#writes ??= this.#options.disk.thread('snapshot');
+    this.#writes.submit(ops, done);
+    return true;
+  };
+
+  readonly #submitSync: SubmitDiskJob = (ops, done) => {
+    if (this.#closed) return false;
+    this.#syncs ??= this.#options.disk.thread('snapshot-sync');
+    this.#syncs.submit(ops, done);
+    return true;
+  };
+
+  #run(ops: readonly DiskOp[]): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const taken = this.#submit(ops, (error) => (error === undefined ? resolve() : reject(error)));
+      if (!taken) reject(new Error('the member stops'));
+    });
+  }
+
+  /** Keeps the received files for this time, in case the transfer continues. */
+  #expireIn(ms: number): void {
+    this.#expiry = this.#options.clock.after(ms, () => {
+      const idleMs = this.#options.clock.mono() - this.#lastProgressMs;
+      if (idleMs < partialTransferRetentionMs) return this.#expireIn(partialTransferRetentionMs - idleMs);
+      this.#delivery?.cancel('nothing has arrived for ten minutes');
+      this.#drop();
+    });
+  }
+
+  #drop(): void {
+    this.#epoch++;
+    this.#spareBuffers = [];
+    this.#held.clear();
+    this.#expiry = undefined;
+    const { disk, dir } = this.#options;
+    removeDirInBackground({ disk, dir: this.#path, aside: `${dir}/tmp-removed-store`, submit: this.#submit });
+  }
+}
+
+function storedName(name: string, crc: number): string {
+  return `${crc.toString(16).padStart(8, '0')}.${name}`;
+}

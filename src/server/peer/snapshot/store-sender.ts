@@ -1,0 +1,130 @@
+/**
+ * Sends the store to a member of tsetcd as the files it consists of. A disk thread reads them, and
+ * they are sent unchanged. Files that the member already has from an interrupted transfer are
+ * omitted, and so is an index that it does not read.
+ */
+import { type DiskFile, type DiskThread, pageCacheBypassBytesMin } from '../../../base/disk.ts';
+import type { Message } from '../../../raft/types.ts';
+import type { StoreFile, StoreFiles } from '../../../store/backend.ts';
+import { createFileChecksum } from './file-checksum.ts';
+import { lengthPrefixedRaftMessage } from './snapshot-sender.ts';
+import { lengthPrefixedJson, type PeerStoreInventory, storeTransferUrlPath, storeAcceptedLine, uint32Buffer } from './store-transfer-format.ts';
+import { type PeerUpload, uploadToPeer, type UploadResponse, type UploadBodyWriter, type UploadCallback, type PeerUploadOptions } from './upload.ts';
+
+/**
+ * Bytes read and sent at a time: about 0.5 ms on the event loop. With smaller pieces, a busy machine
+ * spends more time on waking up threads than on sending.
+ */
+const chunkBytes = 1024 * 1024;
+/**
+ * Longest time for which a transfer keeps files on the disk that a rewrite has replaced, ms. The
+ * next attempt goes on from there.
+ */
+export const storeTransferMsMax = 60 * 60 * 1000;
+
+export interface StoreSendOptions extends Pick<PeerUploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
+  readonly message: Message;
+  readonly files: StoreFiles;
+  /** What the member has already. */
+  readonly held: PeerStoreInventory;
+  readonly thread: DiskThread;
+}
+
+/**
+ * Sends the files and releases them. Calls `done` once; without an error when the peer has
+ * answered, with 204 when it can use the store.
+ */
+export function sendStoreFiles({ message, files, held, thread, ...common }: StoreSendOptions, done: UploadCallback): PeerUpload {
+  const body = (to: UploadBodyWriter): Promise<void> => writeStoreTransferBody(to, { message, files, held, thread });
+  return uploadToPeer(
+    { ...common, path: storeTransferUrlPath, body, close: () => files.release(), answersSlowly: true, msMax: storeTransferMsMax },
+    (error, bytes, answer) => done(error, bytes, answer === undefined ? undefined : parseTransferOutcome(answer)),
+  );
+}
+
+/**
+ * While the member builds the index it answers with status 200 and signs of life. The last line is
+ * the outcome.
+ */
+function parseTransferOutcome({ status, text }: UploadResponse): UploadResponse {
+  if (status !== 200) return { status, text };
+  const last = text.trim().split('\n').at(-1) ?? '';
+  return last === storeAcceptedLine ? { status: 204, text: '' } : { status: 500, text: last };
+}
+
+/** @throws DiskError, StoreClosedError */
+export async function writeStoreTransferBody(
+  to: UploadBodyWriter,
+  { message, files, held, thread }: Pick<StoreSendOptions, 'message' | 'files' | 'held' | 'thread'>,
+): Promise<void> {
+  const wanted = files.files.filter(({ indexLayout = 0 }) => indexLayout <= held.index);
+  const kept = wanted.filter((f) => isSame(f.sum, held.files[f.name]));
+  const sent = wanted.filter((f) => !kept.includes(f));
+  // Otherwise the index would grow until the end of the transfer, since its old pages are kept.
+  for (const file of files.files) if (!wanted.includes(file)) file.release?.();
+  await to.write(lengthPrefixedRaftMessage(message));
+  const bytes = sent.reduce((sum, f) => sum + f.bytesAbout, 0);
+  await to.write(lengthPrefixedJson({ bytes, kept: kept.map((f) => f.name) }));
+  const reader = new ChunkReader(thread);
+  for (const file of sent) {
+    if (to.isOver) return;
+    await writeFile(to, file, reader, bytes >= pageCacheBypassBytesMin && file.indexLayout === undefined);
+    file.release?.();
+  }
+  await to.write(uint32Buffer(0));
+}
+
+async function writeFile(to: UploadBodyWriter, from: StoreFile, reader: ChunkReader, uncached: boolean): Promise<void> {
+  const { file, bytes } = from.open();
+  try {
+    await to.write(lengthPrefixedJson({ name: from.name, bytes }));
+    const checksum = createFileChecksum(from.name);
+    let next = reader.read(file, 0, bytes, uncached);
+    for (let at = 0; at < bytes;) {
+      const piece = await next;
+      if (to.isOver) return;
+      at += piece.length;
+      // Read on while this piece is sent.
+      if (at < bytes) next = reader.read(file, at, bytes, uncached);
+      checksum.push(piece);
+      await to.write(piece, () => reader.giveBack(piece));
+    }
+    await to.write(uint32Buffer(checksum.value));
+    from.sum = { bytes, crc: checksum.value };
+  } finally {
+    file.close();
+  }
+}
+
+function isSame(a: StoreFile['sum'], b: StoreFile['sum']): boolean {
+  return a !== undefined && a.bytes === b?.bytes && a.crc === b.crc;
+}
+
+/** Reads pieces on a disk thread, into buffers that are used again. */
+class ChunkReader {
+  readonly #thread: DiskThread;
+  readonly #free: Buffer[] = [];
+
+  constructor(thread: DiskThread) {
+    this.#thread = thread;
+  }
+
+  /** The piece at `position`, shorter at the end of the `bytes` of the file. */
+  read(file: DiskFile, position: number, bytes: number, uncached: boolean): Promise<Buffer> {
+    const length = Math.min(chunkBytes, bytes - position);
+    const into = (this.#free.pop() ?? Buffer.allocUnsafeSlow(chunkBytes)).subarray(0, length);
+    const read = new Promise<Buffer>((resolve, reject) => {
+      this.#thread.submit([{ kind: 'read', file, into, position, uncached }], (error) => {
+        if (error === undefined) resolve(into);
+        else reject(error);
+      });
+    });
+    // Nobody waits for it when the transfer has ended meanwhile.
+    read.catch(() => undefined);
+    return read;
+  }
+
+  giveBack(piece: Buffer): void {
+    this.#free.push(Buffer.from(piece.buffer));
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * The format in which a member sends the files of its store to another one. Only tsetcd's members
+ * have the path `/members/store`; an etcd, or an older release, answers 404 and gets a bbolt file.
+ *
+ * GET: a leader asks what the member can read and what it has of an interrupted transfer
+ * (`PeerStoreInventory`). POST: the store. All lengths are big-endian:
+ *
+ *   u64 length, raftpb.Message     MsgSnap, as in front of a bbolt file
+ *   u32 length, JSON               `StoreTransferHeader`
+ *   for each file that is sent:
+ *     u32 length, JSON             `StoreFileHeader`
+ *     the file;  u32               its checksum (`file-checksum.ts`)
+ *   u32 0
+ *
+ * A refused request gets an error status. Otherwise, the status is 200 once everything has arrived.
+ * The body contains an empty line from time to time while the index is built, and the outcome in
+ * its last line.
+ */
+import type { FileSizeAndCrc } from '../../../store/backend.ts';
+
+export const storeTransferUrlPath = '/members/store';
+/** The last line of the answer when the store can be used. */
+export const storeAcceptedLine = 'taken';
+/** Longest JSON text, in bytes: the names of a hundred thousand files. */
+export const storeTransferJsonBytesMax = 8 * 1024 * 1024;
+
+/** The answer to GET. */
+export interface PeerStoreInventory {
+  /** The newest format of segments that the member reads. */
+  readonly format: number;
+  /** The newest layout of the index that the member reads; 0: it builds its own. */
+  readonly index: number;
+  /** It builds the index of a store that it has received. */
+  readonly isBusy: boolean;
+  readonly files: Readonly<Record<string, FileSizeAndCrc>>;
+}
+
+export interface StoreTransferHeader {
+  /** Approximate number of bytes that follow, within some kilobytes per file. */
+  readonly bytes: number;
+  /** Files of an earlier transfer that belong to this store as well. */
+  readonly kept: readonly string[];
+}
+
+export interface StoreFileHeader {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/** A text with its length in front. */
+export function lengthPrefixedJson(value: StoreTransferHeader | StoreFileHeader): Buffer {
+  const text = Buffer.from(JSON.stringify(value), 'utf8');
+  return Buffer.concat([uint32Buffer(text.length), text]);
+}
+
+export function uint32Buffer(n: number): Buffer {
+  const b = Buffer.alloc(4);
+  b.writeUInt32BE(n);
+  return b;
+}
+
+/** Undefined when the text is no valid `PeerStoreInventory`. */
+export function parsePeerStoreInventory(text: string): PeerStoreInventory | undefined {
+  const o = parseJsonObject(text);
+  if (o === undefined || typeof o['format'] !== 'number' || typeof o['files'] !== 'object' || o['files'] === null) return undefined;
+  const files: Record<string, FileSizeAndCrc> = {};
+  for (const [name, sum] of Object.entries(o['files'] as Record<string, Partial<FileSizeAndCrc> | null>))
+    if (typeof sum?.bytes === 'number' && typeof sum.crc === 'number') files[name] = { bytes: sum.bytes, crc: sum.crc };
+  const index = typeof o['index'] === 'number' ? o['index'] : 0;
+  return { format: o['format'], index, isBusy: o['isBusy'] === true, files };
+}
+
+/** Undefined when the text is no valid `StoreTransferHeader`. */
+export function parseStoreTransferHeader(text: string): StoreTransferHeader | undefined {
+  const o = parseJsonObject(text);
+  const kept: unknown = o?.['kept'];
+  if (o === undefined || !isSize(o['bytes']) || !Array.isArray(kept) || !kept.every((name) => typeof name === 'string')) return undefined;
+  return { bytes: o['bytes'], kept };
+}
+
+/** Undefined when the text is no valid `StoreFileHeader`. */
+export function parseStoreFileHeader(text: string): StoreFileHeader | undefined {
+  const o = parseJsonObject(text);
+  return o !== undefined && typeof o['name'] === 'string' && isSize(o['bytes']) ? { name: o['name'], bytes: o['bytes'] } : undefined;
+}
+
+function isSize(n: unknown): n is number {
+  return Number.isSafeInteger(n) && (n as number) >= 0;
+}
+
+function parseJsonObject(text: string): Record<string, unknown> | undefined {
+  try {
+    const o = JSON.parse(text) as unknown;
+    return typeof o === 'object' && o !== null ? (o as Record<string, unknown>) : undefined;
+  } catch {
+    return undefined;
+  }
+}

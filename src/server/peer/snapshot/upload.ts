@@ -1,0 +1,141 @@
+/**
+ * Sends a long body to a peer, as fast as the peer takes it and the operator allows. It ends when
+ * the peer has answered, or when nothing has moved for a minute.
+ */
+import type { ClientRequest } from 'node:http';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { type LocalMemberIdentity, peerIdentityHeaders } from '../compatibility.ts';
+import type { PeerClient } from '../peer-client.ts';
+import type { SnapshotSendRateLimiter } from './send-rate.ts';
+
+/**
+ * How long a peer may accept no data, or not answer after the last byte, ms. Meanwhile, what is
+ * sent occupies disk space.
+ */
+const stallTimeoutMs = 60_000;
+/** Time for the body of the answer after its headers, ms. */
+const responseTimeoutMs = 5000;
+/** Characters of the answer that are kept. */
+const responseCharsMax = 1024;
+
+export interface PeerUpload {
+  cancel(): void;
+}
+
+/** What the peer answered. */
+export interface UploadResponse {
+  readonly status: number;
+  /** The beginning of its text; with `answersSlowly`, the end. */
+  readonly text: string;
+}
+
+export type UploadCallback = (error: Error | undefined, bytes: number, answer: UploadResponse | undefined) => void;
+
+/** Where the body is written to. The first write begins the request. */
+export interface UploadBodyWriter {
+  /** Whether the upload has ended, so that the rest of the body is not needed. */
+  readonly isOver: boolean;
+  /**
+   * Resolves when the next piece may follow. Calls `written` when the system has copied the piece
+   * or the connection is closed.
+   */
+  write(piece: Uint8Array, written?: () => void): Promise<void>;
+}
+
+export interface PeerUploadOptions {
+  readonly own: LocalMemberIdentity;
+  readonly client: PeerClient;
+  readonly clock: Clock;
+  readonly path: string;
+  readonly rate?: SnapshotSendRateLimiter | undefined;
+  /** Writes the body. An error ends the upload. */
+  readonly body: (to: UploadBodyWriter) => Promise<void>;
+  /** Called once at the end, before `done`. */
+  readonly close: () => void;
+  /** The peer works on the body for minutes, and sends parts of its answer meanwhile. */
+  readonly answersSlowly?: boolean;
+  /** Longest duration; default: none. */
+  readonly msMax?: number | undefined;
+}
+
+/** Calls `done` once; without an error when the peer has answered. */
+export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): PeerUpload {
+  const { own, client, clock, path, rate, answersSlowly = false, msMax } = options;
+  const { url } = client;
+  let over = false;
+  let bytes = 0;
+  let movedMs = clock.mono();
+  let answerTimer: Timer | undefined;
+  let request: ClientRequest | undefined;
+  /** Lets the body go on while it waits for the peer, so that it can close what it reads. */
+  let goOn = (): void => {};
+  const watch = clock.every(stallTimeoutMs / 4, () => {
+    if (request !== undefined && clock.mono() - movedMs > stallTimeoutMs) finish(new Error('i/o timeout'), undefined);
+  });
+  const limit =
+    msMax === undefined ? undefined : clock.after(msMax, () => finish(new Error(`not done after ${msMax / 60_000} minutes`), undefined));
+  const finish = (error: Error | undefined, answer: UploadResponse | undefined): void => {
+    if (over) return;
+    over = true;
+    watch.cancel();
+    limit?.cancel();
+    answerTimer?.cancel();
+    options.close();
+    if (error !== undefined) client.failed(url);
+    if (error !== undefined || answer?.status !== 204) request?.destroy();
+    goOn();
+    done(error, bytes, answer);
+  };
+  const open = (): ClientRequest => {
+    const req = client.open(url, {
+      method: 'POST',
+      path,
+      headers: { ...peerIdentityHeaders(own), 'Content-Type': 'application/octet-stream', 'Transfer-Encoding': 'chunked' },
+    });
+    req.on('error', (error) => finish(error, undefined));
+    req.on('response', (response) => {
+      const status = response.statusCode ?? 0;
+      let text = '';
+      if (!answersSlowly) answerTimer = clock.after(responseTimeoutMs, () => finish(undefined, { status, text }));
+      response.setEncoding('utf8');
+      response.on('data', (d: string) => {
+        movedMs = clock.mono();
+        if (answersSlowly) text = (text + d).slice(-responseCharsMax);
+        else if (text.length < responseCharsMax) text = (text + d).slice(0, responseCharsMax);
+      });
+      response.on('error', (error) => finish(error, undefined));
+      response.on('end', () => finish(undefined, { status, text }));
+    });
+    movedMs = clock.mono();
+    return req;
+  };
+  const pause = (ms: number): Promise<void> => {
+    movedMs = clock.mono() + ms;
+    return new Promise((resolve) => void clock.after(ms, resolve));
+  };
+  const to: UploadBodyWriter = {
+    get isOver() {
+      return over;
+    },
+    async write(piece, written) {
+      const delayMs = rate?.delayMs(piece.length) ?? 0;
+      if (delayMs > 0) await pause(delayMs);
+      if (over) return;
+      const req = (request ??= open());
+      bytes += piece.length;
+      if (!req.write(piece, written))
+        await new Promise<void>((resolve) => {
+          goOn = resolve;
+          req.once('drain', resolve);
+        });
+      movedMs = clock.mono();
+    },
+  };
+  options
+    .body(to)
+    .then(() => {
+      if (!over) request?.end();
+    })
+    .catch((error: unknown) => finish(error instanceof Error ? error : new Error(String(error)), undefined));
+  return { cancel: () => finish(new Error('canceled'), undefined) };
+}

@@ -1,0 +1,126 @@
+/**
+ * Reads long ranges while they are sent, so that only a few slices are in memory rather than the
+ * whole answer. The answers take turns. One with a slow client waits for it, except while a
+ * compaction is waiting for the read to end.
+ */
+import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';
+import { Code, errors, type Status } from '../../../api/status.ts';
+import { Queue } from '../../../base/queue.ts';
+import type { UnaryCall } from '../../../wire/call.ts';
+import { timeSliceMs } from '../../mvcc/time-slices.ts';
+import type { LazyRangeRows } from '../../mvcc/lazy-range-rows.ts';
+import type { ServiceContext } from '../context.ts';
+
+/** Time for all these answers together in one turn of the event loop, ms. */
+const turnMs = 4;
+
+type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
+
+const storeReplacedStatus: Status = {
+  code: Code.Unavailable,
+  message: 'the store was replaced by a snapshot from the leader while it was read; try again',
+};
+
+export class ChunkedRangeSender {
+  readonly #context: ServiceContext;
+  /** Answers that can continue. */
+  readonly #ready = new Queue<ChunkedResponse>();
+  #pumping = false;
+
+  constructor(context: ServiceContext) {
+    this.#context = context;
+  }
+
+  /** Answers with `known`, then the rows of `unread`, then the rest. Closes `unread`. */
+  answer(call: RangeCall, known: readonly Uint8Array[], unread: LazyRangeRows, tail: readonly Uint8Array[]): void {
+    let bytes = unread.bytes;
+    for (const part of known) bytes += part.length;
+    for (const part of tail) bytes += part.length;
+    if (!call.replyBegin(bytes)) {
+      unread.close();
+      return;
+    }
+    new ChunkedResponse(call, unread, tail, (answer) => this.#resume(answer)).begin(known);
+  }
+
+  #resume(answer: ChunkedResponse): void {
+    this.#ready.push(answer);
+    this.#pumpSoon();
+  }
+
+  #pumpSoon(): void {
+    if (this.#pumping) return;
+    this.#pumping = true;
+    this.#context.member.clock.defer(this.#pump);
+  }
+
+  readonly #pump = (): void => {
+    this.#pumping = false;
+    const { clock } = this.#context.member;
+    const endsMs = clock.mono() + turnMs;
+    while (this.#ready.length > 0) {
+      const now = clock.mono();
+      if (now >= endsMs) break;
+      this.#ready.shift()?.slice(Math.min(now + timeSliceMs, endsMs));
+    }
+    if (this.#ready.length > 0) this.#pumpSoon();
+  };
+}
+
+class ChunkedResponse {
+  readonly #call: RangeCall;
+  readonly #unread: LazyRangeRows;
+  readonly #tail: readonly Uint8Array[];
+  readonly #resume: (answer: ChunkedResponse) => void;
+  /** Whether it waits for its client. */
+  #isWaiting = false;
+
+  constructor(call: RangeCall, unread: LazyRangeRows, tail: readonly Uint8Array[], goOn: (answer: ChunkedResponse) => void) {
+    this.#call = call;
+    this.#unread = unread;
+    this.#tail = tail;
+    this.#resume = goOn;
+  }
+
+  begin(known: readonly Uint8Array[]): void {
+    const call = this.#call;
+    if (call.connectionLoad !== undefined) call.connectionLoad.largeReads++;
+    call.onCancel = () => this.#end();
+    call.onDrain = () => this.#wake();
+    this.#unread.onAwaited = () => this.#wake();
+    this.#send(known);
+  }
+
+  /** Works until the clock reaches `until`. */
+  slice(until: number): void {
+    if (this.#call.cancelled) return;
+    const parts = this.#unread.read(until);
+    if (parts === undefined) {
+      this.#end();
+      this.#call.fail(this.#unread.isReplaced ? storeReplacedStatus : errors.damagedRow);
+    } else if (this.#unread.finished) {
+      this.#end();
+      this.#call.replyPart([...parts, ...this.#tail]);
+    } else this.#send(parts);
+  }
+
+  #send(parts: readonly Uint8Array[]): void {
+    if (this.#call.replyPart(parts) || this.#unread.isAwaited) this.#resume(this);
+    else this.#isWaiting = true;
+  }
+
+  #wake(): void {
+    if (!this.#isWaiting) return;
+    this.#isWaiting = false;
+    this.#resume(this);
+  }
+
+  #end(): void {
+    const call = this.#call;
+    this.#isWaiting = false;
+    call.onCancel = undefined;
+    call.onDrain = undefined;
+    if (call.connectionLoad !== undefined) call.connectionLoad.largeReads--;
+    this.#unread.close();
+  }
+}

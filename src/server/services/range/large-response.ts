@@ -1,0 +1,50 @@
+/**
+ * Builds answers with very many rows that must first be sorted, filtered or stripped. Works over
+ * several turns, and sends the answer as a whole.
+ */
+import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';
+import type { CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import type { UnaryCall } from '../../../wire/call.ts';
+import type { RangeResult } from '../../mvcc/types.ts';
+import { encodeRangeResponseParts, buildRangeResponseSteps } from '../../txn/range.ts';
+import type { TimeSliceBudget, PausableSteps } from '../../txn/steps.ts';
+import type { ServiceContext } from '../context.ts';
+
+/**
+ * Up to this many rows are sorted and encoded in the turn in which they were read, which takes
+ * about 2 ms.
+ */
+export const syncRangeRowsMax = 1024;
+
+/** Allows a pause after every step; `CooperativeScheduler` decides by the clock. */
+export const pauseEveryStep: TimeSliceBudget = { isOver: () => true };
+
+/**
+ * Runs all steps. Undefined when `isWanted` returns false in a later turn, because nobody waits for
+ * the result any more.
+ */
+export function* runStepsUntilCancelled<T>(steps: PausableSteps<T>, isWanted: () => boolean): PausableSteps<T | undefined> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    yield;
+    if (!isWanted()) return undefined;
+  }
+}
+
+export function* sendLargeRangeResponse(context: ServiceContext, call: UnaryCall<RangeRequest, RangeResponse>, result: RangeResult): CooperativeTask {
+  const answer = yield* runStepsUntilCancelled(buildRangeResponseSteps(call.request, result, pauseEveryStep), () => !call.cancelled);
+  if (answer === undefined) return;
+  const { kvs, more, count } = answer;
+  call.rows = kvs.length;
+  const parts = [context.header(result.rev)];
+  for (let from = 0; ; from += syncRangeRowsMax) {
+    const last = from + syncRangeRowsMax >= kvs.length;
+    const rows = { kvs: kvs.slice(from, from + syncRangeRowsMax), more: last && more, count: last ? count : 0 };
+    for (const part of encodeRangeResponseParts(rows)) parts.push(part);
+    if (last) break;
+    yield;
+    if (call.cancelled) return;
+  }
+  call.replyEncoded(parts);
+}

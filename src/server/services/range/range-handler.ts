@@ -1,0 +1,166 @@
+/**
+ * Answers ranges, and transactions that only read. A range is answered in one of four ways:
+ *
+ *   one key, or rows that were encoded as they were read      one message, in the turn in which the
+ *                                                             read ends (here)
+ *   more than a megabyte of such rows                         one message whose length is known
+ *                                                             before it is read to its end
+ *                                                             (`chunked-range-sender.ts`)
+ *   more than 1024 rows to be sorted, filtered or stripped    one message, put together over
+ *                                                             several turns (`large-response.ts`)
+ *   RangeStream                                               many messages, each as large as its
+ *                                                             client takes (`stream.ts`)
+ *
+ * Reads that may take long wait for their turn (`read-scheduler.ts`).
+ */
+import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../../api/gen/etcdserverpb.ts';
+import type { AuthInfo } from '../../../api/proposal.ts';
+import type { Status } from '../../../api/status.ts';
+import { mustExist } from '../../../base/invariant.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import type { UnaryCall } from '../../../wire/call.ts';
+import type { RangeResult, MvccReadError } from '../../mvcc/types.ts';
+import type { RangeRowCollector } from '../../../store/range-row-collector.ts';
+import { returnsRowsAsStored, encodeRangeResponseParts, encodeRangeResponseTail, buildRangeResponse, toRangeQuery } from '../../txn/range.ts';
+import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-status.ts';
+import type { ServiceContext } from '../context.ts';
+import { sendLargeRangeResponse, syncRangeRowsMax } from './large-response.ts';
+import { ChunkedRangeSender } from './chunked-range-sender.ts';
+import { ReadScheduler, type ScheduledRead } from './read-scheduler.ts';
+import { ReadOnlyTxnJob } from './txn-read.ts';
+
+/** Maximum number of `RangeRead`s kept for reuse: about as many as there are in one turn. */
+const pooledReadsMax = 1024;
+/** A range with this limit or less does not count among the large reads of its connection. */
+const smallLimit = 500;
+/**
+ * For ranges with more rows than this, the time of the read is recorded for the log of slow calls.
+ */
+const timedRowsMin = 1024;
+
+type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
+type TxnCall = UnaryCall<TxnRequest, TxnResponse>;
+
+export class RangeRequestHandler {
+  readonly context: ServiceContext;
+  readonly turns: ReadScheduler;
+  /** Schedules the work on rows that were read. */
+  readonly work: CooperativeScheduler;
+  readonly #parts: ChunkedRangeSender;
+  readonly #idle: RangeRead[] = [];
+
+  constructor(context: ServiceContext) {
+    this.context = context;
+    this.turns = new ReadScheduler(context.member.clock);
+    this.work = new CooperativeScheduler(context.member.clock);
+    this.#parts = new ChunkedRangeSender(context);
+  }
+
+  range(call: RangeCall, info: AuthInfo | undefined): void {
+    const read = this.#idle.pop() ?? new RangeRead(this);
+    read.call = call;
+    read.info = info;
+    if (call.request.rangeEnd.length === 0) read.run();
+    else this.turns.enter(read);
+  }
+
+  /**
+   * A transaction that only reads needs no log entry. It runs after a linearizable read, or at once
+   * if all its ranges are serializable.
+   */
+  txn(call: TxnCall, info: AuthInfo | undefined): void {
+    const { context, turns, work } = this;
+    const read = new ReadOnlyTxnJob({ context, turns, work, call, info });
+    if (read.boundless) this.turns.enter(read);
+    else read.run();
+  }
+
+  /** Answers with rows that were encoded during the read, and with those still to come. */
+  respondEncoded(call: RangeCall, { unread, rev, count }: RangeResult, encoded: RangeRowCollector): void {
+    const { limit } = call.request;
+    const rows = encoded.count + (unread?.rows ?? 0);
+    const more = limit > 0 && rows > limit;
+    if (more) (unread ?? encoded).dropLast();
+    call.rows = more ? rows - 1 : rows;
+    if (rows > timedRowsMin) call.workedMs = this.context.member.clock.mono();
+    const known = [this.context.header(rev), ...encoded.take()];
+    const tail = encodeRangeResponseTail(more, count);
+    if (unread === undefined) call.replyEncoded([...known, ...tail]);
+    else this.#parts.answer(call, known, unread, tail);
+  }
+
+  /** The read counts as a large one until its answer is complete. */
+  *respondLarge(read: ScheduledRead, call: RangeCall, result: RangeResult): CooperativeTask {
+    yield* sendLargeRangeResponse(this.context, call, result);
+    this.turns.end(read);
+  }
+
+  /** Keeps a read object for another call. */
+  keep(read: RangeRead): void {
+    if (this.#idle.length < pooledReadsMax) this.#idle.push(read);
+  }
+}
+
+/** The work on one Range. The object and its callback are reused for later calls. */
+class RangeRead implements ScheduledRead {
+  call: RangeCall | undefined;
+  info: AuthInfo | undefined;
+  counted = false;
+  readonly #ranges: RangeRequestHandler;
+  readonly #ranged: (error: MvccReadError | undefined, result: RangeResult | undefined) => void;
+
+  constructor(ranges: RangeRequestHandler) {
+    this.#ranges = ranges;
+    this.#ranged = (error, result) => this.#respond(error === undefined ? undefined : revisionErrorStatus(error), result);
+  }
+
+  get boundless(): boolean {
+    const limit = this.call?.request.limit ?? 0;
+    return limit <= 0 || limit > smallLimit;
+  }
+
+  run(): void {
+    const call = mustExist(this.call, 'a read at work has its call');
+    const { member } = this.#ranges.context;
+    const query = toRangeQuery(call.request);
+    if (query.end !== undefined) {
+      member.kv.rangeSliced({ ...query, gather: returnsRowsAsStored(call.request) }, call, this.#ranged);
+      return;
+    }
+    let result: RangeResult;
+    try {
+      result = member.kv.range(query);
+    } catch (e) {
+      return this.#respond(readErrorStatusOrThrow(e), undefined);
+    }
+    this.#respond(undefined, result);
+  }
+
+  ended(): void {
+    this.call = undefined;
+    this.info = undefined;
+    this.#ranges.keep(this);
+  }
+
+  #respond(error: Status | undefined, result: RangeResult | undefined): void {
+    const call = mustExist(this.call, 'a read at work has its call');
+    const { context, turns, work } = this.#ranges;
+    const failed = error ?? context.recheckAuth(this.info);
+    if (failed !== undefined || call.cancelled) {
+      turns.end(this);
+      result?.unread?.close();
+      if (failed !== undefined) call.fail(failed);
+      return;
+    }
+    // Undefined without an error: the call was cancelled meanwhile.
+    if (result === undefined) return turns.end(this);
+    call.rowsInAll = result.count;
+    if (result.kvs.length > timedRowsMin) call.workedMs = context.member.clock.mono();
+    if (result.kvs.length > syncRangeRowsMax) return work.run(this.#ranges.respondLarge(this, call, result));
+    turns.end(this);
+    if (result.encoded !== undefined) return this.#ranges.respondEncoded(call, result, result.encoded);
+    const answer = buildRangeResponse(call.request, result);
+    call.rows = answer.kvs.length;
+    call.replyEncoded([context.header(result.rev), ...encodeRangeResponseParts(answer)]);
+  }
+}

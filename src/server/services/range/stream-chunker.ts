@@ -1,0 +1,116 @@
+/**
+ * Cuts the rows of a RangeStream into chunks.
+ *
+ * Chunks begin with ten keys and adapt to the size of the values: after a chunk below half of
+ * --max-request-bytes, the next one has twice as many keys; after one above twice that, half as
+ * many.
+ */
+import { RangeRowCollector } from '../../../store/range-row-collector.ts';
+import type { ResumableRangeWalk } from '../../mvcc/row-walk.ts';
+import { stripValueAndLease } from '../../txn/row-fields.ts';
+import type { ChunkCacheHandle } from './shared-chunks.ts';
+
+const firstChunkKeys = 10;
+/** Largest chunk when the client's limit is negative. */
+const oneChunkKeysMax = 10_000;
+/** Rows between two looks at the clock: they take 0.05 ms, or 10 ms if each has the largest size. */
+const rowsPerStep = 16;
+
+export interface RangeStreamChunk {
+  /** The rows as fields of a RangeResponse. */
+  readonly parts: readonly Uint8Array[];
+  readonly rows: number;
+  readonly bytes: number;
+  readonly isLast: boolean;
+}
+
+export interface RangeRowSource {
+  /** Appends up to `rowsMax` rows, and perhaps none. @returns false at their end */
+  read(into: RangeRowCollector, rowsMax: number): boolean;
+  /** Returns the chunk with this number if another stream has read it, and moves past its rows. */
+  known?(number: number): RangeStreamChunk | undefined;
+  /** Offers the chunk that was just read to other streams. */
+  offer?(number: number, chunk: RangeStreamChunk): void;
+}
+
+export interface RangeStreamChunkerOptions {
+  readonly rows: RangeRowSource;
+  /** The number of rows to send. */
+  readonly wanted: number;
+  /** The limit in the request. A negative one means none, for chunks as well. */
+  readonly limit: number;
+  readonly targetBytes: number;
+}
+
+export class RangeStreamChunker {
+  readonly #options: RangeStreamChunkerOptions;
+  #gathered: RangeRowCollector | undefined;
+  #number = 0;
+  #keys: number;
+  /** Rows that are in no complete chunk yet. */
+  rowsLeft: number;
+
+  constructor(options: RangeStreamChunkerOptions) {
+    const { wanted, limit } = options;
+    this.#options = options;
+    this.#keys = limit < 0 && wanted <= oneChunkKeysMax ? wanted : firstChunkKeys;
+    this.rowsLeft = wanted;
+  }
+
+  /** Reads a few rows. @returns their chunk if it is complete. @throws like `ResumableRangeWalk.next` */
+  step(): RangeStreamChunk | undefined {
+    const { rows, targetBytes } = this.#options;
+    const chunk = (this.#gathered === undefined ? rows.known?.(this.#number) : undefined) ?? this.#read();
+    if (chunk === undefined) return undefined;
+    this.#number++;
+    this.rowsLeft -= chunk.rows;
+    if (chunk.bytes < targetBytes / 2) this.#keys *= 2;
+    else if (chunk.bytes > targetBytes * 2) this.#keys = Math.max(1, Math.floor(this.#keys / 2));
+    return chunk;
+  }
+
+  #read(): RangeStreamChunk | undefined {
+    const { rows } = this.#options;
+    const gathered = (this.#gathered ??= new RangeRowCollector());
+    const keys = Math.min(this.#keys, this.rowsLeft);
+    const isEnd = keys > 0 && !rows.read(gathered, Math.min(keys - gathered.count, rowsPerStep));
+    if (!isEnd && gathered.count < keys) return undefined;
+    this.#gathered = undefined;
+    const chunk = { parts: gathered.take(), rows: gathered.count, bytes: gathered.bytes, isLast: isEnd || keys === this.rowsLeft };
+    rows.offer?.(this.#number, chunk);
+    return chunk;
+  }
+}
+
+/** The rows of the store, in the order of keys. */
+export function storeRowSource(walk: ResumableRangeWalk, keysOnly: boolean, sharing: ChunkCacheHandle): RangeRowSource {
+  const nextKey = (): Uint8Array | undefined => {
+    const row = walk.next();
+    return row === undefined ? undefined : stripValueAndLease(row);
+  };
+  return {
+    read: (into, rowsMax) => (keysOnly ? appendRows(nextKey, into, rowsMax) || walk.isPaused : walk.gather(into, rowsMax)),
+    known(number) {
+      const shared = sharing.get(number);
+      if (shared !== undefined) walk.skipTo(shared.nextKey);
+      return shared?.chunk;
+    },
+    offer: (number, chunk) => sharing.offer(number, { chunk, nextKey: walk.nextKey }),
+  };
+}
+
+/** Rows that are in memory. */
+export function arrayRowSource(list: readonly Uint8Array[]): RangeRowSource {
+  const rows = list.values();
+  return { read: (into, rowsMax) => appendRows(() => rows.next().value, into, rowsMax) };
+}
+
+/** @returns false if `next` gave fewer rows than `rowsMax` */
+function appendRows(next: () => Uint8Array | undefined, into: RangeRowCollector, rowsMax: number): boolean {
+  for (let i = 0; i < rowsMax; i++) {
+    const row = next();
+    if (row === undefined) return false;
+    into.add(row, 0, row.length);
+  }
+  return true;
+}

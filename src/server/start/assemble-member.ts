@@ -1,0 +1,228 @@
+/**
+ * Assembles the member from the recovered raft state, the replicated state in the store, and the
+ * connections to other members.
+ */
+import { etcdServerVersion } from '../../base/version.ts';
+import { RawNode } from '../../raft/raw-node.ts';
+import type { MemberId } from '../../raft/types.ts';
+import type { BootstrapResult } from '../bootstrap/bootstrap.ts';
+import { type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
+import { isForcedStartEntry, findRejoinableMembers } from '../bootstrap/reversible-force.ts';
+import { Member } from '../consensus/member.ts';
+import { nullPeerTransport, type PeerTransport } from '../consensus/peer-transport.ts';
+import { readStoredMembers } from '../membership/conf-state.ts';
+import { unappliedForcedRemovals, readForceRemovedMembers } from '../membership/force-removed.ts';
+import type { RevisionTimes } from '../times/revision-times.ts';
+import type { ServerMetrics } from '../observe/server-metrics.ts';
+import type * as PeerRoom from '../peer/peer-network.ts';
+import type { ServerOptions } from '../server.ts';
+import type { CurrentStore } from './current-store.ts';
+import { ensureReceivedStoreIndex } from './complete-index.ts';
+import type { openPeerTls } from './listeners.ts';
+import { durableLogFromWal, createSnapshotFiles } from './raft-files.ts';
+import { openReplicatedState } from './replicated-state.ts';
+import { verifyDataMatchesPeers, MissingRestoredDataError } from './restored-data.ts';
+import type { CleanupStack } from './cleanup-stack.ts';
+
+/** etcd's raft settings. */
+const maxSizePerMsgBytes = 1 << 20;
+const maxInflightMsgs = 512;
+/**
+ * Maximum number of bytes of committed entries that wait to be applied, so that a slow apply cannot
+ * fill the memory.
+ */
+const maxCommittedBytes = 64 << 20;
+
+export interface MemberAssemblyOptions {
+  readonly server: ServerOptions;
+  readonly metrics: ServerMetrics;
+  readonly paths: DataDirPaths;
+  readonly store: CurrentStore;
+  readonly times: RevisionTimes;
+  readonly state: BootstrapResult;
+  /** The module for talking to peers; undefined for a member that does not listen. */
+  readonly peers: typeof PeerRoom | undefined;
+  readonly peerTls: Awaited<ReturnType<typeof openPeerTls>>;
+  readonly onFatal: (error: Error) => void;
+  /** Called when the member has been removed from the cluster; `forcedBy` as in `RemovalNoticeHandler`. */
+  readonly onRemoved: (forcedBy?: MemberId) => void;
+}
+
+export interface AssembledMember {
+  readonly member: Member;
+  readonly raft: RawNode;
+  readonly transport: PeerTransport;
+  /** Answers the other members. */
+  readonly side: PeerRoom.PeerNetwork | undefined;
+}
+
+export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack): AssembledMember {
+  const { server, metrics, store, times, state, onFatal, onRemoved } = parts;
+  const { config, clock, random, log } = server;
+  const turns = server.runtimeFigures?.turns;
+  const { memberId, clusterId, wal, snapshotter, backend } = state;
+  const raft = createRaftNode(server, state);
+  const replicated = openReplicatedState({ server, store, backend, memberId, clusterId }, undo);
+  const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
+  cluster.forceOut(unappliedForcedRemovals(readForceRemovedMembers(server.disk, parts.paths.memberDir, log), state.raftInitial));
+  const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
+  const lastIndex = entries.at(-1)?.Index ?? 0;
+  // The file of times may be left from data that was replaced. No leader has written to a new or
+  // restored log, so it has no times. Any other log adds at most one revision with each entry.
+  const isUnused = (entries.at(-1)?.Term ?? snapshotTerm) <= 1;
+  times.forgetAfter(isUnused ? 0 : kv.currentRev + Math.max(0, lastIndex - backend.consistentIndex));
+  times.opened(kv.currentRev);
+  // The start has used the received database that it needed. The remaining ones may take as much
+  // space as the store, and the leader would send a newer one.
+  snapshotter.releaseDatabases(Infinity);
+  const side = makePeerSide(parts);
+  undo.push(() => side?.close());
+  const transport = server.transport ?? side?.transport ?? nullPeerTransport;
+  // A member that joins gets everything from the others.
+  const isCompared = transport.revisions !== undefined && entries.length + snapshotIndex > 0 && !hasServedBefore(store, memberId);
+  // A restored member begins with a snapshot, and may have taken further ones while it was refused.
+  const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
+  const member: Member = new Member({
+    config,
+    serverVersion: etcdServerVersion,
+    memberId,
+    clusterId,
+    clock: turns?.measured(clock, 'member') ?? clock,
+    loopClock: turns?.measured(clock, 'raft'),
+    random,
+    log,
+    raft,
+    durableLog: durableLogFromWal(wal, raft, onFatal),
+    snapshots: createSnapshotFiles(snapshotter, metrics, clock, onFatal),
+    transport,
+    snapshotIndex: state.snapshotIndex,
+    remotes: state.remotes,
+    logCutEntries: server.sizes?.logCutEntries,
+    prefersLog: server.sizes?.prefersLog,
+    // After a rescue, later starts read in the log where the others were, and that nothing was written.
+    keepsLog: findRejoinableMembers(entries).length > 0 ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry) : undefined,
+    newestIdMs: times.newestIdMs,
+    backend,
+    kv,
+    lessor,
+    auth,
+    alarms,
+    cluster,
+    applier,
+    damagedRows,
+    installSnapshot: (snapshot, done) =>
+      store.install(snapshot, { lessor, kv, alarms, auth, cluster, member }, (next) => {
+        times.forgetAfter();
+        times.opened(kv.currentRev);
+        done(next);
+        snapshotter.releaseDatabases((snapshot.metadata?.index ?? 0) + 1);
+      }),
+    onSlice: (ms) => turns?.note('apply', ms),
+    onApplied: (request, result, ms) => {
+      metrics.applied(request, result, ms);
+      // An entry that was not in the log at the start cannot have a time yet.
+      if (member.appliedIndex >= lastIndex) times.forgetAfter();
+      times.applied(kv.currentRev, request, member);
+    },
+    onRemoved,
+    beforePublishing: isCompared
+      ? (done) =>
+          void verifyDataMatchesPeers({ member, clock, transport, restoredRev }).then(done, (error: Error) => {
+            // While the members that have the data are away, others that lack it would elect a leader.
+            if (error instanceof MissingRestoredDataError) wal.markStoreDataMissing(error.message);
+            onFatal(error);
+          })
+      : undefined,
+  });
+  raft.snapshotSource = () => {
+    const index = member.appliedIndex;
+    const term = raft.termAt(index);
+    return term === undefined ? undefined : member.snapshotOf(index, term);
+  };
+  times.idMs = () => member.newestIdMs;
+  side?.bind(member);
+  damagedRows.bind(member, transport);
+  return { member, raft, transport, side };
+}
+
+function makePeerSide({
+  server,
+  metrics,
+  paths,
+  store,
+  times,
+  state,
+  peers,
+  peerTls,
+  onFatal,
+  onRemoved,
+}: MemberAssemblyOptions): PeerRoom.PeerNetwork | undefined {
+  const { config, clock, log, disk } = server;
+  const { memberId, clusterId, snapshotter, wal, raftInitial } = state;
+  const isNew = hasNeverSeenLeader(raftInitial, memberId);
+  const hasServed = hasServedBefore(store, memberId);
+  return peers?.createPeerNetwork({
+    config,
+    clock,
+    log,
+    disk,
+    registry: metrics.registry,
+    memberId,
+    clusterId,
+    serverVersion: etcdServerVersion,
+    memberDir: paths.memberDir,
+    snapDir: paths.snapDir,
+    databasePath: (index) => snapshotter.databasePath(index),
+    rowCopy: (revision) => store.backend.rowCopy(revision),
+    tls: peerTls,
+    times: () => times.table,
+    timesFrom: (revision) => times.encoded(revision),
+    buildIndex: (dir) => ensureReceivedStoreIndex(dir, server),
+    onRemoved,
+    meeting: isNew
+      ? { isNew, onRefused: () => onFatal(wal.markAllEntriesLost()) }
+      : hasServed
+        ? { isNew, onRefused: () => onFatal(rebootstrappedError(paths)) }
+        : undefined,
+  });
+}
+
+/**
+ * Whether a member has founded or restored a cluster, and had no leader since. The first entries have
+ * term 1; those of leaders have later ones. With `--pre-vote=false`, such a member raises its own term
+ * while it is alone, and has voted for nobody but itself.
+ */
+export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: BootstrapResult['raftInitial'], memberId: MemberId): boolean {
+  const lastTerm = entries.at(-1)?.Term ?? snapshotTerm;
+  return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
+}
+
+function hasServedBefore({ backend }: CurrentStore, memberId: MemberId): boolean {
+  return readStoredMembers(backend).some((m) => m.id === memberId && m.clientUrls.length > 0);
+}
+
+/** The error of a member with data when the leader of its cluster has never heard of it. */
+function rebootstrappedError({ dataDir }: DataDirPaths): UnusableDataError {
+  return new UnusableDataError(
+    `the other members have founded this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or with those of a backup. ` +
+      'Nothing was changed here, and this may be the only copy of the former data. To go on with it, stop the others and see: ' +
+      `tsetcd cluster rescue ${dataDir} --dry-run. To go on with theirs, keep this directory, and start this member with an empty one`,
+  );
+}
+
+function createRaftNode({ config, random, log, sizes }: ServerOptions, { memberId, raftInitial }: BootstrapResult): RawNode {
+  return new RawNode({
+    id: memberId,
+    electionTicks: Math.floor(config.electionMs / config.heartbeatMs),
+    heartbeatTicks: 1,
+    preVote: config.preVote,
+    checkQuorum: true,
+    maxSizePerMsgBytes: sizes?.raftMessageBytes ?? maxSizePerMsgBytes,
+    maxInflightMsgs,
+    maxCommittedBytes,
+    quietCommits: true,
+    random,
+    log: log.named('raft'),
+    initial: raftInitial,
+  });
+}

@@ -1,0 +1,33 @@
+/**
+ * Completes the index of a store that arrived from the leader, or builds it if none came with the
+ * store.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Disk } from '../../base/disk.ts';
+import { type Log, silentLog } from '../../base/log.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
+import { hasCheckpoint } from '../../store/revlog/checkpoint/checkpoint.ts';
+import { removeCorruptIndex } from '../../store/revlog/checkpoint/index-copy.ts';
+import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
+
+export interface IndexReceivedStoreOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Builds the index on a separate thread. Without this, it is built on the event loop. */
+  readonly buildIndex?: ((dir: string, log: Log) => Promise<void>) | undefined;
+}
+
+/** @throws StoreCorruptError, DiskError, StoreBuildError */
+export async function indexReceivedStore(dir: string, { disk, clock, log, buildIndex }: IndexReceivedStoreOptions): Promise<void> {
+  // Omit warnings, since it is normal that there is no index yet.
+  const told: Log = { ...silentLog, info: (message, fields) => log.info(message, fields) };
+  if (buildIndex !== undefined) await buildIndex(dir, told);
+  else {
+    removeCorruptIndex(disk, dir);
+    await openBackend({ ...defaultBackendOptions, disk, clock, log: told, dir }).close();
+  }
+  // An index is written only for a store without damage, and when the disk has room for it.
+  if (!hasCheckpoint(disk, dir))
+    throw new StoreCorruptError({ path: dir, offset: 0, what: 'the received store is damaged, or has no room for its index' });
+}

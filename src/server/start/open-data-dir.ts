@@ -1,0 +1,50 @@
+/**
+ * Prepares the data directory: checks and locks it, and makes sure that it contains a store that
+ * this program can read.
+ */
+import { checkInitialCluster, isDataDirInitialized } from '../bootstrap/bootstrap.ts';
+import { type DataDirPaths, resolveDataDirPaths, UnusableDataError, openDataDir } from '../bootstrap/data-dir.ts';
+import { reconcileDatabaseFile } from '../bootstrap/database-file.ts';
+import type { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
+import { formatDuration } from '../../base/duration.ts';
+import type { ServerOptions } from '../server.ts';
+import { logServerStart } from './start-log.ts';
+import type { CleanupStack } from './cleanup-stack.ts';
+
+export interface PreparedDataDir {
+  readonly paths: DataDirPaths;
+  /** Whether it already contains a member. */
+  readonly initialized: boolean;
+}
+
+/** @throws BootstrapError, DataRefused */
+export async function prepareDataDir(options: ServerOptions, peerUrls: PeerUrlComparer, undo: CleanupStack): Promise<PreparedDataDir> {
+  const { config, disk, log } = options;
+  const paths = resolveDataDirPaths(config);
+  const initialized = isDataDirInitialized(disk, paths);
+  logServerStart(options, initialized);
+  if (!initialized) await checkInitialCluster(config, peerUrls);
+  const lock = openDataDir(disk, paths, log);
+  undo.push(() => lock.release());
+  const database = reconcileDatabaseFile(disk, paths.snapDir);
+  if (database === 'foreign' && options.upgradesEtcd !== true) throw new UnusableDataError(foreignDatabase(paths));
+  if (database === 'foreign' || database === 'changed') await convertBoltDatabase(options, paths);
+  return { paths, initialized };
+}
+
+/**
+ * Refuses etcd's database, which must be converted by its own command, so that a wrongly given
+ * directory stays unchanged.
+ */
+function foreignDatabase(paths: DataDirPaths): string {
+  return `${paths.backendDir} is a bbolt file of etcd; make a data directory of tsetcd from it with: tsetcd util migrate-from-etcd --data-dir ${paths.dataDir} --to NEW`;
+}
+
+/** Replaces a database that etcd or its tools wrote by a store. */
+async function convertBoltDatabase({ disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
+  const start = clock.mono();
+  log.info('taking over the bbolt file of an etcd', { path: paths.backendDir });
+  const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
+  await convertEtcdDatabaseInPlace({ disk, clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
+  log.info('took over the bbolt file of an etcd', { path: paths.backendDir, took: formatDuration(clock.mono() - start) });
+}

@@ -1,0 +1,77 @@
+/**
+ * Writes a store that is being built, on the calling thread. Segments are synced late, when the
+ * system has written most of them by itself.
+ */
+import { commitBatchBytesMax } from './log-committer.ts';
+import type { LogSegmentFile } from './log-file.ts';
+import type { StoreComponents } from './store-components.ts';
+
+/**
+ * The newest finished segments are not synced yet, so that the system can write them in the
+ * background.
+ */
+const unsyncedSegmentsMax = 4;
+
+export class StoreBuildWriter {
+  readonly #parts: StoreComponents;
+  /** Finished segments that are not synced yet. */
+  readonly #finished: LogSegmentFile[] = [];
+
+  constructor(parts: StoreComponents) {
+    this.#parts = parts;
+  }
+
+  maybeFlush(): void {
+    if (this.#parts.commits.bytesSince >= commitBatchBytesMax) this.#flush();
+  }
+
+  #flush(): void {
+    const { log, options, commits } = this.#parts;
+    if (log.tail.end >= options.segmentBytes) {
+      commits.encode();
+      commits.roll();
+    }
+    this.#write();
+    this.#sync(unsyncedSegmentsMax);
+  }
+
+  #write(): void {
+    const { log, commits } = this.#parts;
+    const { ops, chunks, sealing } = commits.take();
+    for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
+    for (const c of chunks) c.underWay--;
+    if (sealing !== undefined) this.#finished.push(sealing);
+    commits.flushed();
+    log.pruneChunks(0);
+  }
+
+  /** Syncs all but the last `left` of the finished segments. */
+  #sync(left: number): void {
+    while (this.#finished.length > left) {
+      const file = this.#finished.shift() as LogSegmentFile;
+      file.file.sync();
+      this.#parts.log.finished(file, this.#parts.readers);
+    }
+  }
+
+  /** Makes everything durable, index included. */
+  finish(): void {
+    const { disk, dir, log, state, commits, checkpoints } = this.#parts;
+    this.#flush();
+    commits.finishImage();
+    commits.encode();
+    this.#write();
+    this.#sync(0);
+    log.tail.file.sync();
+    // Only a later commit proves that this one was durable. Without it, a damaged store would look
+    // like an unfinished one.
+    const commit = commits.encode();
+    // No record may follow the commit that the checkpoint contains.
+    this.#write();
+    log.tail.file.sync();
+    disk.syncDir(dir);
+    state.durableCommit = commit.number;
+    this.#parts.verify();
+    checkpoints.writeNow(commit, state.commitEnd);
+  }
+}

@@ -1,0 +1,227 @@
+/** Decides when the index is written, and handles failures. There is one checkpoint at a time. */
+import type { Timer } from '../../../base/clock.ts';
+import { DiskError } from '../../../base/disk.ts';
+import { indexPageBytes } from '../../index/page-format.ts';
+import { type CheckpointState, CheckpointWriter } from './checkpoint.ts';
+import type { CommitRecord, LogPosition } from '../format.ts';
+import type { LogSnapshot } from '../recovery/log-scan.ts';
+import type { StoreComponents } from '../store-components.ts';
+
+/**
+ * A large index is written only after the log has grown by up to this many times `checkpointBytes`.
+ */
+export const checkpointBytesFactorMax = 4;
+/** The table of pages has 8 bytes for each, so it adds an eighth to what the log has written. */
+const logBytesPerTableEntry = 64;
+/**
+ * The index is also written after a time in which the log has hardly grown, ms, so that a start after
+ * a crash has nothing to replay then. `idleBytes` is how much the log may grow, and what is worth a
+ * checkpoint: a start replays as much in 0.1 s.
+ */
+const idleMs = 60_000;
+const idleBytes = 1024 * 1024;
+
+/**
+ * The end of the log that the checkpoint contains and, if requested, the rows that were dead when
+ * it began.
+ */
+export interface CheckpointResult {
+  readonly snapshot: LogSnapshot | undefined;
+  readonly end: LogPosition;
+}
+
+interface CheckpointRequest {
+  readonly snapshot: boolean;
+  readonly done: (result: CheckpointResult) => void;
+  readonly failed: (error: unknown) => void;
+}
+
+export class CheckpointSchedule {
+  readonly #parts: StoreComponents;
+  #run: CheckpointWriter | undefined;
+  #pendingRequests: CheckpointRequest[] = [];
+  /** Rejects the callers that wait for the current checkpoint. */
+  #abortRun: (error: unknown) => void = () => undefined;
+  /** Number of log bytes since the index was last written. */
+  bytesSince = 0;
+  #finalizing = false;
+  /** Runs while a start would have much to replay. */
+  #idleTimer: Timer | undefined;
+
+  constructor(parts: StoreComponents) {
+    this.#parts = parts;
+  }
+
+  get isInProgress(): boolean {
+    return this.#run !== undefined;
+  }
+
+  /** Whether a caller waits for a checkpoint that can begin now. */
+  get isDue(): boolean {
+    return this.#pendingRequests.length > 0 && this.#run === undefined && !this.#finalizing;
+  }
+
+  /** Prevents checkpoints while a rewritten segment replaces others. */
+  setSuspended(on: boolean): void {
+    this.#finalizing = on;
+    if (!on && this.#pendingRequests.length > 0) this.#parts.commits.defer();
+  }
+
+  /**
+   * Resolves when a checkpoint that begins after this call is durable. With `snapshot`, the result
+   * includes the rows that were dead when it began.
+   */
+  next(snapshot: boolean): Promise<CheckpointResult> {
+    return new Promise((done, failed) => {
+      const { failure } = this.#parts;
+      if (failure !== undefined) failed(failure);
+      this.#pendingRequests.push({ snapshot, done, failed });
+      this.#parts.commits.defer();
+    });
+  }
+
+  /**
+   * Number of log bytes after which the index is written. Random writes change most pages of a
+   * large index, so it is written less often. With several key trees they change few pages, and only
+   * the table of all pages grows with the index. The limit determines how much a start after a crash
+   * has to replay.
+   */
+  get #bytesMax(): number {
+    const { options, pages, index } = this.#parts;
+    const { checkpointBytes } = options;
+    const worthBytes = pages.livePages * (index.hasRuns ? logBytesPerTableEntry : indexPageBytes / 2);
+    return Math.min(Math.max(checkpointBytes, worthBytes), checkpointBytesFactorMax * checkpointBytes);
+  }
+
+  /** Called with each commit: begins a checkpoint if one is due or a caller waits. */
+  maybeBegin(commit: CommitRecord): void {
+    if (this.#idleTimer === undefined && this.bytesSince >= idleBytes) this.#scheduleIdleCheckpoint();
+    if (this.#run !== undefined || this.#finalizing) return;
+    const { state, log, clock, pages, housekeeping, isRetired, commits, rewrites } = this.#parts;
+    const due = this.bytesSince >= this.#bytesMax || pages.dirtyPages > pages.dirtyPagesMax;
+    if (this.#pendingRequests.length === 0 && (!due || housekeeping.isBackingOff || isRetired)) return;
+    this.#parts.verify();
+    const requests = this.#pendingRequests.splice(0);
+    const snapshot = requests.some((r) => r.snapshot) ? log.snapshot(clock.mono()) : undefined;
+    if (snapshot !== undefined) log.killsSince = [];
+    this.#abortRun = (error) => {
+      this.#abortRun = () => undefined;
+      if (snapshot !== undefined && !snapshot.expired) snapshot.release();
+      for (const r of requests) r.failed(error);
+    };
+    this.bytesSince = 0;
+    const end = state.commitEnd;
+    const run = new CheckpointWriter({
+      ...this.#checkpointOptions(commit, end),
+      thread: housekeeping.thread,
+      commitDurable: () => state.durableCommit >= commit.number,
+      done: (error) => {
+        if (this.#run === run) this.#run = undefined;
+        commits.notifyCaughtUp();
+        if (error !== undefined) {
+          this.#failed(error);
+          return;
+        }
+        this.#abortRun = () => undefined;
+        for (const r of requests) r.done({ snapshot: r.snapshot ? snapshot : undefined, end });
+        if (this.#parts.isDisposed) return;
+        if (this.#pendingRequests.length > 0) this.#parts.commits.defer();
+        rewrites.maybeBegin();
+      },
+    });
+    this.#run = run;
+  }
+
+  #scheduleIdleCheckpoint(): void {
+    const { clock, housekeeping } = this.#parts;
+    const before = this.bytesSince;
+    this.#idleTimer = clock.after(idleMs, () => {
+      this.#idleTimer = undefined;
+      // A checkpoint meanwhile has begun to count anew.
+      if (this.bytesSince < idleBytes || this.#parts.isRetired || housekeeping.isBackingOff) return;
+      if (this.bytesSince < before || this.bytesSince - before > idleBytes) this.#scheduleIdleCheckpoint();
+      else this.next(false).catch(() => undefined);
+    });
+  }
+
+  #failed(error: DiskError): void {
+    // No data is lost, since the log contains everything. But the next checkpoint is larger, and a
+    // start before it replays more.
+    this.bytesSince += this.#bytesMax;
+    this.#parts.housekeeping.rest('the index is not written for now', error);
+    this.#abortRun(error);
+    // Callers that asked during this checkpoint, such as an orderly stop, wait for another one.
+    if (this.#pendingRequests.length > 0 && !this.#parts.isDisposed) this.#parts.commits.defer();
+  }
+
+  /** Writes a checkpoint on the calling thread: at the end of a build, and during a long replay. */
+  writeNow(commit: CommitRecord, end: LogPosition): void {
+    new CheckpointWriter({
+      ...this.#checkpointOptions(commit, end),
+      thread: this.#parts.thread,
+      commitDurable: () => true,
+      done: () => undefined,
+    }).runNow();
+  }
+
+  /** Like `writeNow`, but only to save memory, so a failure is ignored. */
+  writeEarly(commit: CommitRecord, end: LogPosition): void {
+    try {
+      this.writeNow(commit, end);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.#parts.housekeeping.rest('the index is not written for now', error);
+    }
+  }
+
+  #checkpointOptions(
+    commit: CommitRecord,
+    end: LogPosition,
+  ): Pick<ConstructorParameters<typeof CheckpointWriter>[0], 'disk' | 'dir' | 'clock' | 'store' | 'state' | 'directory'> {
+    const { disk, dir, clock, pages, log } = this.#parts;
+    const directory = log.tail.directory();
+    return { disk, dir, clock, store: pages, state: this.#buildState(commit, end), directory: directory.encode(directory.count) };
+  }
+
+  #buildState(commit: CommitRecord, end: LogPosition): Omit<CheckpointState, 'slotCount'> {
+    const { log, index, pagesName, state } = this.#parts;
+    const { rows, rowBytes, firstMain, firstSub, lastMain, lastSub } = log.tail;
+    return {
+      commit: commit.number,
+      at: commit.at,
+      end,
+      pagesName,
+      roots: index.roots,
+      files: log.files.map((f) => ({
+        first: f.first,
+        last: f.last,
+        generation: f.header.generation,
+        deadBytes: f.deadBytes,
+        bitmaps: [...f.bitmaps],
+        ...(f.unplacedDead === undefined ? {} : { unplacedDead: [...f.unplacedDead.revisions] }),
+      })),
+      tail: { rows, rowBytes, firstMain, firstSub, lastMain, lastSub },
+      firstReplacing: state.firstReplacing,
+    };
+  }
+
+  /** Called when a commit has become durable. It may be the one that the checkpoint contains. */
+  resume(): void {
+    this.#run?.resume();
+  }
+
+  cancel(): void {
+    this.#idleTimer?.cancel();
+    this.#run?.cancel();
+  }
+
+  /** Rejects all callers that wait for a checkpoint. */
+  rejectAllWaiters(error: unknown): void {
+    this.#abortRun(error);
+    this.rejectPendingRequests(error);
+  }
+
+  rejectPendingRequests(error: unknown): void {
+    for (const { failed } of this.#pendingRequests.splice(0)) failed(error);
+  }
+}

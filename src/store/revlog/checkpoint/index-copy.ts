@@ -1,0 +1,132 @@
+/**
+ * The last durable checkpoint of the index, as files that another member can use: the descriptor
+ * and the pages. Together with the segments of a later commit, they are what a crash would leave.
+ */
+import type { Clock } from '../../../base/clock.ts';
+import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
+import { invariant } from '../../../base/invariant.ts';
+import type { StoreFile } from '../../backend.ts';
+import { indexPageBytes } from '../../index/page-format.ts';
+import type { IndexPageStore } from '../../index/page-store.ts';
+import { tryUnlink } from '../../files.ts';
+import { checkpointFileName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
+import { parseSegmentName } from '../format.ts';
+import { pagesPerReadBlock, pinCheckpoint, isPageBlockIntact, mapSlotsToPages, usedSlotCount } from './pinned-checkpoint.ts';
+
+/**
+ * Holds the checkpoint until both files are released. Returns none if there is no checkpoint that
+ * can be used: the other member then builds its index from the segments.
+ */
+export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): readonly StoreFile[] {
+  const held = pinCheckpoint(disk, dir, pages);
+  if (held === undefined) return [];
+  const { state, table, descriptor, descriptorBytes, pagesFile } = held;
+  const { layout } = table;
+  return [
+    new PinnedIndexFile({ name: checkpointFileName, file: descriptor, bytes: descriptorBytes, layout }),
+    new PinnedIndexFile({ name: state.pagesName, file: pagesFile, bytes: usedSlotCount(table) * indexPageBytes, layout, unpin: () => pages.unpin() }),
+  ];
+}
+
+/**
+ * Removes a received index if a page of it is damaged. Otherwise the member would find that out
+ * while it serves, and stop. Takes a second for two gigabytes.
+ */
+export function removeCorruptIndex(disk: Disk, dir: string): void {
+  const { loaded } = loadCheckpoint(disk, dir);
+  if (loaded === undefined) return;
+  const check = checkIndex(disk, dir, loaded);
+  let step = check.next();
+  while (step.done !== true) step = check.next();
+  if (!step.value) tryUnlink(disk, `${dir}/${checkpointFileName}`);
+}
+
+/** Largest index that the event loop checks, 1 MiB a turn: about 0.1 s of CPU time, as a thread needs to start and open the store. */
+const checkedPagesMax = (256 * 1024 * 1024) / indexPageBytes;
+/**
+ * Largest part of the log that opening the store adds to the index on the event loop. A sender makes
+ * a new checkpoint before half of it (`unindexedBytesMax`); the rest is for what is written meanwhile.
+ */
+const unindexedBytesMax = 2 * 1024 * 1024;
+
+/**
+ * Whether a received store has an index that is sound and almost complete. Opening the store then
+ * takes less time than the thread that would complete the index needs to start.
+ */
+export async function isIndexNearlyComplete(disk: Disk, dir: string, clock: Pick<Clock, 'defer'>): Promise<boolean> {
+  const { loaded } = loadCheckpoint(disk, dir);
+  if (loaded === undefined || loaded.state.slotCount > checkedPagesMax) return false;
+  const { segment, offset } = loaded.state.end;
+  let restBytes = -offset;
+  for (const name of disk.list(dir))
+    if ((parseSegmentName(name)?.last ?? -1) >= segment) restBytes += disk.stat(`${dir}/${name}`)?.bytes ?? 0;
+  if (restBytes > unindexedBytesMax) return false;
+  const check = checkIndex(disk, dir, loaded);
+  for (let step = check.next(); ; step = check.next()) {
+    if (step.done === true) return step.value;
+    await new Promise<void>((resolve) => clock.defer(resolve));
+  }
+}
+
+/** Reads all pages of an index, one block a step. Returns whether all are sound. */
+function* checkIndex(disk: Disk, dir: string, { state, table }: LoadedCheckpoint): Generator<void, boolean> {
+  const pageIn = mapSlotsToPages(table);
+  const block = Buffer.allocUnsafeSlow(Math.min(pagesPerReadBlock, pageIn.length) * indexPageBytes);
+  let file: DiskFile | undefined;
+  try {
+    file = disk.open(`${dir}/${state.pagesName}`, { write: false });
+    for (let from = 0; from < pageIn.length; from += pagesPerReadBlock) {
+      const pages = pageIn.subarray(from, from + pagesPerReadBlock);
+      const bytes = file.read(block.subarray(0, pages.length * indexPageBytes), from * indexPageBytes);
+      if (!isPageBlockIntact(block.subarray(0, bytes), pages, table)) return false;
+      yield;
+    }
+    return true;
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return false;
+  } finally {
+    file?.close();
+  }
+}
+
+interface PinnedIndexFileOptions {
+  readonly name: string;
+  readonly file: DiskFile;
+  readonly bytes: number;
+  readonly layout: number;
+  readonly unpin?: () => void;
+}
+
+class PinnedIndexFile implements StoreFile {
+  readonly name: string;
+  readonly bytesAbout: number;
+  readonly indexLayout: number;
+  /** The next checkpoint has other files. */
+  sum: undefined;
+  /** Undefined once the reader has it, who closes it. */
+  #file: DiskFile | undefined;
+  #unpin: (() => void) | undefined;
+
+  constructor({ name, file, bytes, layout, unpin }: PinnedIndexFileOptions) {
+    this.name = name;
+    this.bytesAbout = bytes;
+    this.indexLayout = layout;
+    this.#file = file;
+    this.#unpin = unpin;
+  }
+
+  open(): { readonly file: DiskFile; readonly bytes: number } {
+    const file = this.#file;
+    invariant(file !== undefined, 'a file of the index is read once');
+    this.#file = undefined;
+    return { file, bytes: this.bytesAbout };
+  }
+
+  release(): void {
+    this.#file?.close();
+    this.#file = undefined;
+    this.#unpin?.();
+    this.#unpin = undefined;
+  }
+}

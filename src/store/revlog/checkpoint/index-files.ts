@@ -1,0 +1,76 @@
+/**
+ * The files of the index: `index-NNNNNNNN.pages` and its checkpoint. Both can be rebuilt from the
+ * revision log: if one is missing, damaged, unreadable or in another layout, a new index file is
+ * created and filled from the log.
+ */
+import type { Disk } from '../../../base/disk.ts';
+import { tryUnlink } from '../../files.ts';
+import { IndexPageError } from '../../index/page-format.ts';
+import { IndexPageStore } from '../../index/page-store.ts';
+import { checkpointFileName, type LoadedCheckpoint, loadCheckpoint } from './checkpoint.ts';
+
+export interface IndexDirOptions {
+  readonly disk: Disk;
+  readonly dir: string;
+  /** Memory for index pages. */
+  readonly cacheBytes: number;
+}
+
+export interface OpenIndexFile {
+  readonly pages: IndexPageStore;
+  /** Its name in the directory. */
+  readonly name: string;
+}
+
+/**
+ * Opens the index as of its last checkpoint. If that is not possible, or `lostIndex` says why not,
+ * begins an empty one, and `lost` has the reason.
+ * @throws DiskError when not even a new file can be made
+ */
+export function openIndexFiles(
+  at: IndexDirOptions,
+  lostIndex?: string,
+): OpenIndexFile & { readonly loaded: LoadedCheckpoint | undefined; readonly lost: string } {
+  const { disk, dir, cacheBytes } = at;
+  if (lostIndex !== undefined) return { ...createIndexFile(at), loaded: undefined, lost: lostIndex };
+  const { loaded, why } = loadCheckpoint(disk, dir);
+  if (loaded === undefined) return { ...createIndexFile(at), loaded, lost: why };
+  const name = loaded.state.pagesName;
+  let pages: IndexPageStore | undefined;
+  try {
+    pages = IndexPageStore.open({ disk, path: `${dir}/${name}`, cacheBytes, table: loaded.table });
+    if (pages.isSmall) pages.readAll();
+    return { pages, name, loaded, lost: '' };
+  } catch (error) {
+    if (!(error instanceof IndexPageError)) throw error;
+    pages?.close();
+    return { ...createIndexFile(at, name), loaded: undefined, lost: error.message };
+  }
+}
+
+/**
+ * Creates an empty index with a new name, different from `former`. The old checkpoint remains until
+ * the next one replaces it: its pages no longer exist, but it still shows how far the log was
+ * durable.
+ * @throws DiskError
+ */
+export function createIndexFile({ disk, dir, cacheBytes }: IndexDirOptions, former = ''): OpenIndexFile {
+  let newest = parseIndexFileNumber(former) ?? 0;
+  for (const name of disk.list(dir)) newest = Math.max(newest, parseIndexFileNumber(name) ?? 0);
+  const name = `index-${(newest + 1).toString(16).padStart(8, '0')}.pages`;
+  return { pages: IndexPageStore.create({ disk, path: `${dir}/${name}`, cacheBytes }), name };
+}
+
+/** Removes all index files except the one in use, as far as the disk allows it. */
+export function removeStaleIndexFiles(disk: Disk, dir: string, inUse: string): void {
+  for (const name of disk.list(dir)) if (parseIndexFileNumber(name) !== undefined && name !== inUse) tryUnlink(disk, `${dir}/${name}`);
+}
+
+export function isIndexFileName(name: string): boolean {
+  return name === checkpointFileName || parseIndexFileNumber(name) !== undefined;
+}
+
+function parseIndexFileNumber(name: string): number | undefined {
+  const m = /^index-([0-9a-f]{8})\.pages$/.exec(name);
+  return m === null ? undefined : parseInt(m[1] ?? '', 16);
+}

@@ -1,0 +1,61 @@
+/** The last durable checkpoint of the index, kept in its file for somebody who reads all of it. */
+import { crc32 } from 'node:zlib';
+import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
+import { indexPageBytes } from '../../index/page-format.ts';
+import type { IndexPageStore, IndexPageTable } from '../../index/page-store.ts';
+import { checkpointFileName, decodeCheckpoint, type LoadedCheckpoint } from './checkpoint.ts';
+
+/** Number of pages that are read at a time: 1 MiB. */
+export const pagesPerReadBlock = 256;
+
+export interface PinnedCheckpoint extends LoadedCheckpoint {
+  readonly descriptor: DiskFile;
+  readonly descriptorBytes: number;
+  readonly pagesFile: DiskFile;
+}
+
+/**
+ * The caller closes both files, and calls `pages.unpin`. Until then the index's file only grows.
+ * Undefined if there is no checkpoint that can be read.
+ */
+export function pinCheckpoint(disk: Disk, dir: string, pages: IndexPageStore): PinnedCheckpoint | undefined {
+  if (!pages.isCheckpointed) return undefined;
+  let descriptor: DiskFile | undefined;
+  try {
+    descriptor = disk.open(`${dir}/${checkpointFileName}`, { write: false });
+    const content = Buffer.allocUnsafeSlow(descriptor.size());
+    const { loaded } = decodeCheckpoint(content.subarray(0, descriptor.read(content, 0)));
+    if (loaded !== undefined) {
+      const pagesFile = disk.open(`${dir}/${loaded.state.pagesName}`, { write: false });
+      pages.pin();
+      return { ...loaded, descriptor, descriptorBytes: content.length, pagesFile };
+    }
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+  }
+  descriptor?.close();
+  return undefined;
+}
+
+/** The number of slots up to the last one in use. */
+export function usedSlotCount({ slots }: IndexPageTable): number {
+  let count = 0;
+  for (let page = 0; page < slots.length; page++) count = Math.max(count, slots[page] as number);
+  return count;
+}
+
+/** For each slot up to the last one in use, its page; 0 if it is free. */
+export function mapSlotsToPages(table: IndexPageTable): Uint32Array {
+  const { slots } = table;
+  const pageIn = new Uint32Array(usedSlotCount(table));
+  for (let page = 0; page < slots.length; page++) if (slots[page] !== 0) pageIn[(slots[page] as number) - 1] = page;
+  return pageIn;
+}
+
+/** Whether a block of the file has these pages, undamaged. */
+export function isPageBlockIntact(block: Buffer, pages: Uint32Array, { crcs }: IndexPageTable): boolean {
+  return pages.every((page, i) => {
+    const end = (i + 1) * indexPageBytes;
+    return page === 0 || (end <= block.length && crc32(block.subarray(i * indexPageBytes, end)) === crcs[page]);
+  });
+}

@@ -1,0 +1,465 @@
+/**
+ * Commits the log: writes what was appended and ends it with a commit record, after a time, after a
+ * number of changes, or on request. There is one commit at a time. After a commit, the log may
+ * continue in a new segment.
+ */
+import type { Timer } from '../../base/clock.ts';
+import { DiskError, type DiskOp } from '../../base/disk.ts';
+import { failpoint, failpointWithCallback } from '../../base/failpoint.ts';
+import { BucketImageWriter } from './bucket-image.ts';
+import { submitDiskOps } from './checkpoint/checkpoint.ts';
+import { type CommitRecord, encodeCommitRecord, encodeSegmentHeader } from './format.ts';
+import { LogSegmentFile, logStartPosition } from './log-file.ts';
+import type { LogChunk } from './log-store.ts';
+import { KillRecordBuffer } from './pending-kills.ts';
+import type { StoreComponents } from './store-components.ts';
+
+/**
+ * When this many bytes are waiting, a commit starts immediately. That limits the memory, and what
+ * the WAL has to replay after a crash.
+ */
+export const commitBatchBytesMax = 4 * 1024 * 1024;
+/**
+ * Records are passed to the disk thread in portions of this size, before their commit record. Each
+ * is copied, which must not take long.
+ */
+const earlyWriteBytes = 1024 * 1024;
+/**
+ * When more jobs than this are waiting, the disk thread is behind. Then nothing is written early,
+ * since waiting records are in memory twice.
+ */
+const earlyJobsMax = 4;
+/**
+ * Size of written records that stay in memory, so that new rows can be read without the disk. At
+ * most an eighth of the cache.
+ */
+const recentBytesMax = 4 * 1024 * 1024;
+/**
+ * Unwritten bytes in memory from which on apply waits for the disk: a second or two of the fastest
+ * writes.
+ */
+const unwrittenBytesMax = 64 * 1024 * 1024;
+/** Unwritten bytes in memory from which on background work pauses, well before apply has to. */
+const busyBytes = unwrittenBytesMax / 4;
+/**
+ * If no new segment can be created, the last one may grow to this size. Offsets allow much more.
+ */
+const segmentBytesLimit = 2 ** 31;
+
+/** Records to be written, in order. */
+export interface PendingLogWrites {
+  readonly ops: DiskOp[];
+  readonly chunks: readonly LogChunk[];
+  /** The segment that these records complete, if any. */
+  readonly sealing: LogSegmentFile | undefined;
+}
+
+export class LogCommitter {
+  readonly #parts: StoreComponents;
+  readonly kills = new KillRecordBuffer();
+  readonly #image = new BucketImageWriter();
+
+  #inFlight = false;
+  #changes = 0;
+  #changed = false;
+  /** Whether data has changed since the end of the last entry. */
+  #wrote = false;
+  #bytesSince = 0;
+  /** Size of the commit that is being written. */
+  #bytesInFlight = 0;
+  #bytesUnsubmitted = 0;
+  #timer: Timer | undefined;
+  #waiting: (() => void)[] = [];
+  #onCommitFixed: ((commit: CommitRecord) => void)[] = [];
+  readonly #rejecters = new Set<(error: unknown) => void>();
+  /** Callers that wait until the disk has caught up. */
+  readonly #behind: (() => void)[] = [];
+  #deferred = false;
+  /** Writes that complete the last segment. They are submitted before the next commit. */
+  #sealingWrites: DiskOp[] = [];
+  #sealing: LogSegmentFile | undefined;
+  #syncDir = false;
+  /** Whether the next commit begins a new segment, however small the last one is. */
+  leaveTail = false;
+  /** The error that prevented a new segment. */
+  leaveError: DiskError | undefined;
+  /**
+   * Whether the first commit of the last segment is not durable yet. There is at most one such
+   * segment, so that a crash leaves no gap.
+   */
+  #tailUnsynced = false;
+
+  constructor(parts: StoreComponents) {
+    this.#parts = parts;
+  }
+
+  /** Number of bytes that are not part of a commit yet. */
+  get bytesSince(): number {
+    return this.#bytesSince;
+  }
+
+  get isImageInProgress(): boolean {
+    return this.#image.isInProgress;
+  }
+
+  /** Registers the first segment of a new log. */
+  startLog(file: LogSegmentFile): void {
+    const { state, log } = this.#parts;
+    state.imageSegment = 1;
+    state.imageDurable = 1;
+    log.appendRecord(encodeSegmentHeader(file.header));
+    this.#syncDir = true;
+    // The file's name becomes durable with its first commit.
+    this.#tailUnsynced = true;
+  }
+
+  // Changes.
+
+  addRow(bytes: number): void {
+    this.#changes++;
+    this.#bytesSince += bytes;
+    this.#bytesUnsubmitted += bytes;
+    this.touch();
+  }
+
+  addChange(record: Buffer): void {
+    this.#append(record);
+    this.#changes++;
+    this.touch();
+  }
+
+  addKill(main: number, sub: number): void {
+    if (this.kills.isFull) this.#flushKills();
+    this.kills.add(main, sub);
+    this.#changes++;
+    this.touch();
+  }
+
+  #flushKills(): void {
+    const record = this.kills.take();
+    if (record !== undefined) this.#append(record);
+  }
+
+  #append(record: Buffer): void {
+    this.#parts.log.appendRecord(record);
+    this.#bytesSince += record.length;
+  }
+
+  /** Registers that there is something to commit, and starts the timer. */
+  touch(): void {
+    this.#changed = true;
+    this.#wrote = true;
+    if (!this.#inFlight) this.#armUnlessClosed();
+  }
+
+  #armUnlessClosed(): void {
+    const { isClosed, isBuild } = this.#parts;
+    if (this.#timer === undefined && !isBuild && !isClosed) this.#armTimer();
+  }
+
+  #armTimer(): void {
+    const { clock, options } = this.#parts;
+    this.#timer = clock.after(options.batchIntervalMs, () => {
+      this.#timer = undefined;
+      this.#start();
+    });
+  }
+
+  /** Ensures that the next commit happens, even if nothing was appended. */
+  noteState(): void {
+    this.#changed = true;
+  }
+
+  /** Call this when an entry has been applied completely. */
+  entryEnded(): void {
+    // An entry that changed no data needs no commit, as in etcd.
+    const wrote = this.#wrote;
+    if (wrote) failpoint('beforeWritebackBuf');
+    this.touch();
+    this.#wrote = false;
+    if (wrote) failpoint('afterWritebackBuf');
+    if (this.#changes >= this.#parts.options.batchOps || this.#bytesSince >= commitBatchBytesMax) this.#start();
+    this.maybeWriteEarly();
+  }
+
+  /**
+   * Writes many records before their commit record. They count only when that record is durable.
+   */
+  maybeWriteEarly(): void {
+    const { thread, isBuild, failure, isDisposed, fail } = this.#parts;
+    if (this.#bytesUnsubmitted < earlyWriteBytes || isBuild || failure !== undefined || isDisposed || thread.pending >= earlyJobsMax)
+      return;
+    const ops: DiskOp[] = [];
+    const chunks = this.#takeWrites(ops);
+    submitDiskOps(thread, ops, (error) => {
+      for (const c of chunks) c.underWay--;
+      if (error !== undefined) fail(error);
+    });
+  }
+
+  // Commits.
+
+  /** Calls `done` when everything appended so far is durable. */
+  next(done: () => void): void {
+    this.#waiting.push(done);
+    this.defer();
+  }
+
+  /** Resolves when everything appended so far is durable. @throws DiskError, StoreClosedError */
+  committed(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const { failure } = this.#parts;
+      if (failure !== undefined) reject(failure);
+      this.#rejecters.add(reject);
+      this.next(() => {
+        this.#rejecters.delete(reject);
+        resolve();
+      });
+    });
+  }
+
+  /** Rejects what waits in `committed`. */
+  refuse(error: unknown): void {
+    for (const reject of this.#rejecters) reject(error);
+    this.#rejecters.clear();
+  }
+
+  /**
+   * Bytes that are not durable yet, plus index pages that wait for the disk and exceed the cache.
+   */
+  get unwrittenBytes(): number {
+    const { checkpoints, pages } = this.#parts;
+    return this.#bytesSince + this.#bytesInFlight + (checkpoints.isInProgress ? pages.excessBytes : 0);
+  }
+
+  get isBehind(): boolean {
+    const { isEntryOpen, failure, isClosed } = this.#parts;
+    return this.unwrittenBytes > unwrittenBytesMax && !isEntryOpen && failure === undefined && !isClosed;
+  }
+
+  get isBusy(): boolean {
+    return this.unwrittenBytes > busyBytes;
+  }
+
+  onCaughtUp(callback: () => void): void {
+    this.#behind.push(callback);
+    this.notifyCaughtUp();
+  }
+
+  notifyCaughtUp(): void {
+    if (this.#behind.length === 0 || this.isBehind) return;
+    for (const callback of this.#behind.splice(0)) this.#parts.clock.defer(callback);
+  }
+
+  /**
+   * Makes the next commit happen even if nothing changed, and calls `fixed` once its content is
+   * decided.
+   */
+  onNext(fixed: (commit: CommitRecord) => void): void {
+    this.#onCommitFixed.push(fixed);
+    this.noteState();
+  }
+
+  /** Commits at the end of the turn, when the current entry is complete (rule D-4). */
+  defer(): void {
+    if (this.#deferred) return;
+    this.#deferred = true;
+    this.#parts.clock.defer(() => {
+      this.#deferred = false;
+      this.#start();
+    });
+  }
+
+  get #isDue(): boolean {
+    return this.#changed || this.#image.isInProgress || this.leaveTail || this.#parts.checkpoints.isDue;
+  }
+
+  #start(): void {
+    const parts = this.#parts;
+    const { dir, options, thread, log, state, checkpoints, housekeeping, fail } = parts;
+    if (this.#inFlight || parts.failure !== undefined || parts.isEntryOpen || parts.isDisposed) return;
+    if (!this.#isDue) {
+      for (const done of this.#waiting.splice(0)) done();
+      return;
+    }
+    this.cancel();
+    // Do not begin another segment immediately if the last one contains only an image: the next one
+    // would begin with an image of the same size, and so on without end.
+    const onlyImage = !this.#changed;
+    failpoint('commitBeforePreCommitHook');
+    const commit = this.encode();
+    failpoint('commitAfterPreCommitHook');
+    for (const fixed of this.#onCommitFixed.splice(0)) fixed(commit);
+    const { tail } = log;
+    const { ops, chunks, sealing } = this.take();
+    ops.push({ kind: 'sync', file: tail.file });
+    if (this.#syncDir) ops.push({ kind: 'syncDir', path: dir });
+    const settles = this.#syncDir;
+    this.#syncDir = false;
+    const waiting = this.#waiting.splice(0);
+    const image = state.imageSegment;
+    this.#inFlight = true;
+    options.onCommit?.();
+    const durable = (): void => {
+      if (settles) this.#tailUnsynced = false;
+      this.#durable(commit, image, sealing, waiting);
+    };
+    failpointWithCallback('beforeCommit', () => {
+      if (parts.isDisposed) return;
+      submitDiskOps(thread, ops, (error) => {
+        for (const c of chunks) c.underWay--;
+        if (error !== undefined) fail(error);
+        else failpointWithCallback('afterCommit', durable);
+      });
+    });
+    try {
+      checkpoints.maybeBegin(commit);
+      const full = tail.end >= options.segmentBytes && !onlyImage && (!housekeeping.isBackingOff || tail.end >= segmentBytesLimit);
+      if ((this.leaveTail || full) && !this.#tailUnsynced) this.roll();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      fail(error);
+    }
+  }
+
+  #durable(commit: CommitRecord, image: number, sealing: LogSegmentFile | undefined, waiting: readonly (() => void)[]): void {
+    const { readers, state, log, options, checkpoints, rewrites } = this.#parts;
+    if (sealing !== undefined) log.finished(sealing, readers);
+    this.#inFlight = false;
+    this.#bytesInFlight = 0;
+    this.notifyCaughtUp();
+    state.durableCommit = commit.number;
+    state.durableIndex = commit.consistentIndex;
+    state.imageDurable = image;
+    failpoint('beforeStartDBTxn');
+    failpoint('afterStartDBTxn');
+    for (const done of waiting) done();
+    if (this.#parts.isDisposed) return;
+    log.pruneChunks(Math.min(recentBytesMax, options.cacheBytes / 8));
+    checkpoints.resume();
+    if (this.#waiting.length > 0 || this.#changes >= options.batchOps || this.#bytesSince >= commitBatchBytesMax) this.defer();
+    else if (this.#isDue && this.#timer === undefined) this.#armTimer();
+    rewrites.maybeBegin();
+  }
+
+  /** Appends a commit record to everything that was appended before. */
+  encode(): CommitRecord {
+    const { log, state, checkpoints } = this.#parts;
+    this.#flushKills();
+    this.#appendImage();
+    state.size.commit();
+    const commit: CommitRecord = {
+      number: state.commitNumber + 1,
+      at: log.end,
+      before: state.commitEnd,
+      consistentIndex: state.consistentIndex,
+      consistentTerm: state.consistentTerm,
+      confState: state.confState,
+      lastMain: state.lastMain,
+      liveRows: state.liveRows,
+      rowCost: state.size.rows,
+      highWaterPages: state.size.highWater,
+      bucketBytes: state.size.buckets,
+      imageSegment: state.imageSegment,
+    };
+    const record = encodeCommitRecord(commit);
+    log.appendRecord(record);
+    checkpoints.bytesSince += this.#bytesSince + record.length;
+    state.commitNumber = commit.number;
+    state.commitEnd = log.end;
+    this.#changes = 0;
+    this.#bytesInFlight = this.#bytesSince;
+    this.#bytesSince = 0;
+    this.#changed = false;
+    return commit;
+  }
+
+  take(): PendingLogWrites {
+    const ops = this.#sealingWrites;
+    this.#sealingWrites = [];
+    const sealing = this.#sealing;
+    this.#sealing = undefined;
+    return { ops, chunks: this.#takeWrites(ops), sealing };
+  }
+
+  /** @returns the chunks that `ops` write; they must be notified when that is done */
+  #takeWrites(ops: DiskOp[]): LogChunk[] {
+    this.#bytesUnsubmitted = 0;
+    const chunks: LogChunk[] = [];
+    for (const c of this.#parts.log.chunks) {
+      if (c.submitted === c.used) continue;
+      ops.push({ kind: 'write', file: c.file.file, bytes: c.bytes.subarray(c.submitted, c.used), position: c.base + c.submitted });
+      c.submitted = c.used;
+      c.underWay++;
+      chunks.push(c);
+    }
+    return chunks;
+  }
+
+  /** Called when a build has written everything. */
+  flushed(): void {
+    this.#bytesSince = 0;
+  }
+
+  // Segments.
+
+  /** Ends the last segment and begins the next one, at the end of a commit. */
+  roll(): void {
+    const { disk, dir, log, state, housekeeping, isBuild } = this.#parts;
+    this.leaveTail = false;
+    const old = log.tail;
+    const next = old.last + 1;
+    const header = {
+      first: next,
+      last: next,
+      generation: 0,
+      before: state.commitEnd,
+      commitsBefore: state.commitNumber,
+      deadAsOf: logStartPosition,
+    };
+    let tail: LogSegmentFile;
+    try {
+      tail = LogSegmentFile.create(disk, dir, header);
+    } catch (error) {
+      if (!(error instanceof DiskError) || isBuild || old.end >= segmentBytesLimit) throw error;
+      this.leaveError = error;
+      housekeeping.rest('the last log segment goes on: the next one cannot be made', error);
+      return;
+    }
+    this.leaveError = undefined;
+    this.#tailUnsynced = true;
+    const footer = old.finish([]);
+    this.#sealingWrites.push({ kind: 'write', file: old.file, bytes: footer, position: old.end }, { kind: 'sync', file: old.file });
+    this.#sealing = old;
+    log.addTail(tail);
+    log.appendRecord(encodeSegmentHeader(header));
+    this.#syncDir = true;
+    // An image that is larger than a segment continues in the next one. If it began again with each
+    // segment, it would never be complete.
+    if (!this.#image.isInProgress) this.beginImage();
+  }
+
+  beginImage(): void {
+    this.#image.begin(this.#parts.log.tail.last);
+    this.#armUnlessClosed();
+  }
+
+  /** Writes the next slice of the image, if one is being written. */
+  #appendImage(): void {
+    const { index, state } = this.#parts;
+    const slice = this.#image.next(index);
+    if (slice === undefined) return;
+    this.#append(slice.record);
+    if (slice.whole !== undefined) state.imageSegment = slice.whole;
+  }
+
+  /** Writes the rest of the image. */
+  finishImage(): void {
+    while (this.#image.isInProgress) this.#appendImage();
+  }
+
+  cancel(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+}

@@ -1,0 +1,306 @@
+/**
+ * Reads rows in the order of revisions from a snapshot of the log. The snapshot keeps the files and
+ * the marks of dead rows as they were when it was taken.
+ */
+import { invariant } from '../../../base/invariant.ts';
+import type { RevisionRow, RowScan, RowSize, RowScanOptions } from '../../backend.ts';
+import { StoreCorruptError } from '../../backend.ts';
+import { bitsPerBitmapPage } from '../../index/page-format.ts';
+import { isRowRecordType, recordHeaderBytes, isRecordIntact, rowMainRevision, rowRecordBytesMin, rowSubRevision, rowValue, rowValueEnd, rowValueStart, revlogRecordType } from '../format.ts';
+import type { LogSegmentFile } from '../log-file.ts';
+import type { SegmentStore } from '../log-store.ts';
+import { identifyCorruptRow, isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
+
+/**
+ * Number of bytes that a scan reads at a time. A single row can keep the whole block in memory, so
+ * it is not larger.
+ */
+const blockBytes = 128 * 1024;
+/**
+ * Size of the first block. Some scans need only a few rows, for example for a watcher that is a
+ * little behind.
+ */
+const firstBlockBytes = 16 * 1024;
+
+/** Number of records that one call may skip before it pauses: about 1 ms. */
+const skippedRecordsMax = 2048;
+/** Bytes of skipped records between two pauses. Their checksums take about 1 ms. */
+const skippedBytesMax = 1024 * 1024;
+
+/** The snapshot was given up: it was idle for too long, or the store was closed. */
+export class SnapshotExpiredError extends Error {
+  readonly code = 'snapshot-expired';
+}
+
+export class LogSnapshot {
+  readonly #store: SegmentStore;
+  readonly files: readonly { readonly file: LogSegmentFile; readonly end: number }[];
+  /** Whether a scan has read from the snapshot since `idleSince` was last set. */
+  wasRead = false;
+  /** Milliseconds of the monotonic clock. */
+  idleSince: number;
+  readonly #bits = new Map<LogSegmentFile, (Uint8Array | undefined | null)[]>();
+  /** Number of unplaced dead rows in the files that have any; undefined if none has. */
+  #unplacedCounts: Map<LogSegmentFile, number> | undefined;
+  /** Why the snapshot was invalidated; undefined while it is valid. */
+  #expired: string | undefined;
+  #users = 1;
+
+  constructor(store: SegmentStore, bornAt: number) {
+    this.#store = store;
+    this.idleSince = bornAt;
+    this.files = store.files.map((file) => ({ file, end: file.end }));
+    for (const file of store.files)
+      if (file.unplacedDead !== undefined) (this.#unplacedCounts ??= new Map()).set(file, file.unplacedDead.count);
+  }
+
+  /** Registers another scan of the same snapshot. */
+  share(): this {
+    invariant(this.#users > 0, 'the snapshot is held');
+    this.#users++;
+    return this;
+  }
+
+  release(): void {
+    invariant(this.#users > 0, 'the snapshot is held');
+    if (--this.#users === 0) {
+      this.#bits.clear();
+      this.#store.releaseSnapshot(this);
+    }
+  }
+
+  get expired(): boolean {
+    return this.#expired !== undefined;
+  }
+
+  /** @throws SnapshotExpiredError */
+  check(): void {
+    if (this.#expired !== undefined) throw new SnapshotExpiredError(this.#expired);
+  }
+
+  /**
+   * Invalidates the snapshot and releases its files. Scans that are still running fail with this
+   * reason.
+   */
+  expire(why: string): void {
+    this.#expired = why;
+    this.#bits.clear();
+    this.#store.releaseSnapshot(this);
+  }
+
+  /** Copies the marks of one stretch. Call this before they change. */
+  keepBits(file: LogSegmentFile, stretch: number): void {
+    if (file.pins === 0) return;
+    let kept = this.#bits.get(file);
+    if (kept === undefined) this.#bits.set(file, (kept = []));
+    if (kept[stretch] === undefined) kept[stretch] = this.#store.copyBits(file, stretch) ?? null;
+  }
+
+  /** Whether the row that begins at `b[at]`, and at `offset` in its file, is dead. */
+  isDeadRow(file: LogSegmentFile, offset: number, b: Buffer, at: number): boolean {
+    if (this.isDead(file, offset)) return true;
+    const count = this.#unplacedCounts?.get(file);
+    return count !== undefined && file.unplacedDead?.has(rowMainRevision(b, at), rowSubRevision(b, at), count) === true;
+  }
+
+  /** Whether the row at this offset has the mark of a dead one. */
+  isDead(file: LogSegmentFile, offset: number): boolean {
+    const kept = this.#bits.get(file);
+    if (kept !== undefined) {
+      const bit = offset >>> 5;
+      const stretch = Math.floor(bit / bitsPerBitmapPage);
+      const bits = kept[stretch];
+      if (bits === null) return false;
+      if (bits !== undefined) {
+        const i = bit - stretch * bitsPerBitmapPage;
+        return ((bits[i >>> 3] as number) & (1 << (i & 7))) !== 0;
+      }
+    }
+    return this.#store.isDead(file, offset);
+  }
+}
+
+export class LogScan implements RowScan {
+  readonly #store: SegmentStore;
+  readonly #snapshot: LogSnapshot;
+  readonly #from: number;
+  readonly #to: number;
+  #fileIndex = -1;
+  #offset = 0;
+  #end = 0;
+  #block: Buffer | undefined;
+  #blockStart = 0;
+  #at = 0;
+  #blockBytes = firstBlockBytes;
+  #closed = false;
+
+  /** The buffer into which all blocks are read if rows are valid only until the next call. */
+  readonly #reusedBuffer: Buffer | undefined;
+
+  readonly #onCorrupt: RowScanOptions['onCorrupt'];
+  readonly #pauses: boolean;
+  isPaused = false;
+  /** Counted across calls, since callers see only the size of the rows that they get. */
+  #skippedBytes = 0;
+
+  /** Takes over one use of the snapshot, and releases it at the end. */
+  constructor(store: SegmentStore, snapshot: LogSnapshot, from: number, to: number, options: RowScanOptions & { readonly lent?: boolean } = {}) {
+    this.#store = store;
+    this.#reusedBuffer = options.lent === true ? Buffer.allocUnsafeSlow(blockBytes) : undefined;
+    this.#onCorrupt = options.onCorrupt;
+    this.#pauses = options.pauses === true;
+    this.#snapshot = snapshot;
+    this.#from = from;
+    this.#to = to;
+    const files = snapshot.files;
+    let i = files.length;
+    while (i > 0) {
+      const f = (files[i - 1] as { file: LogSegmentFile }).file;
+      if (f.rows > 0 && f.lastMain < from) break;
+      i--;
+    }
+    this.#openFile(i);
+  }
+
+  next(): RevisionRow | undefined {
+    const at = this.#advance(true);
+    if (at < 0) return undefined;
+    const b = this.#block as Buffer;
+    return { main: rowMainRevision(b, at), sub: rowSubRevision(b, at), tombstone: b[at + 8] === revlogRecordType.tombstone, value: rowValue(b, at) };
+  }
+
+  measure(into: RowSize): boolean {
+    // Skip the rows that `next` would skip.
+    const at = this.#advance(this.#onCorrupt !== undefined);
+    if (at < 0) return false;
+    const b = this.#block as Buffer;
+    into.tombstone = b[at + 8] === revlogRecordType.tombstone;
+    into.bytes = rowValueEnd(b, at) - rowValueStart(b, at);
+    if (into.bytes < 0) this.#throwCorrupt(at);
+    return true;
+  }
+
+  /** Offset of the next row in the block; −1 at the end, or for a pause. */
+  #advance(check: boolean): number {
+    this.isPaused = false;
+    for (let passed = 0; ; passed++) {
+      if (this.#pauses && (passed >= skippedRecordsMax || this.#skippedBytes >= skippedBytesMax)) {
+        this.#skippedBytes = 0;
+        this.isPaused = true;
+        return -1;
+      }
+      this.#snapshot.wasRead = true;
+      this.#snapshot.check();
+      if (this.#closed || this.#fileIndex >= this.#snapshot.files.length) return -1;
+      if (this.#block === undefined || this.#at >= this.#block.length) {
+        if (!this.#readBlock()) {
+          this.#openFile(this.#fileIndex + 1);
+          continue;
+        }
+      }
+      const b = this.#block as Buffer;
+      const at = this.#at;
+      const left = b.length - at;
+      const size = left >= recordHeaderBytes ? b.readUInt32LE(at + 4) : 0;
+      if (left < recordHeaderBytes || (size > left && this.#blockStart + at + size <= this.#end)) {
+        // This record continues after the end of the block, so read the next block from here.
+        if (this.#blockStart + b.length >= this.#end) {
+          this.#corrupt(at);
+          continue;
+        }
+        this.#offset = this.#blockStart + at;
+        this.#readBlock(Math.max(size, recordHeaderBytes));
+        continue;
+      }
+      const type = b[at + 8] as number;
+      if (size < recordHeaderBytes || size > left || (isRowRecordType(type) && size < rowRecordBytesMin)) {
+        this.#corrupt(at);
+        continue;
+      }
+      const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
+      const main = isRowRecordType(type) ? rowMainRevision(b, at) : undefined;
+      const isSkipped = main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
+      const isWanted = !isSkipped && main < this.#to;
+      // Check every record that `next` would not return: its length or type may hide other rows.
+      if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !isRecordIntact(b, at, b.length)) {
+        this.#corrupt(at);
+        continue;
+      }
+      this.#at = at + size;
+      if (isWanted) return at;
+      this.#skippedBytes += size;
+      if (isSkipped) continue;
+      this.#fileIndex = this.#snapshot.files.length;
+      return -1;
+    }
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#block = undefined;
+    if (!this.#snapshot.expired) this.#snapshot.release();
+  }
+
+  #openFile(index: number): void {
+    this.#fileIndex = index;
+    this.#block = undefined;
+    const entry = this.#snapshot.files[index];
+    if (entry === undefined) return;
+    this.#end = entry.end;
+    this.#offset = 0;
+    if (entry.file.rows > 0 && entry.file.firstMain < this.#from) {
+      const directory = this.#store.directoryOf(entry.file);
+      const i = directory.find(this.#from, 0);
+      if (i > 0) this.#offset = Math.min(directory.offset(i, entry.end), entry.end);
+    }
+  }
+
+  #readBlock(atLeast = 0): boolean {
+    if (this.#offset >= this.#end) return false;
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
+    const bytes = Math.min(Math.max(this.#blockBytes, atLeast), this.#end - this.#offset);
+    this.#blockBytes = blockBytes;
+    this.#block = this.#store.readByteRange(file, this.#offset, this.#offset + bytes, this.#reusedBuffer);
+    this.#blockStart = this.#offset;
+    this.#offset += bytes;
+    this.#at = 0;
+    return true;
+  }
+
+  /**
+   * Reports a damaged row, or throws, then continues with the next intact record. Does not report
+   * dead rows, or rows outside the wanted revisions.
+   */
+  #corrupt(at: number): void {
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
+    const damaged = this.#blockStart + at;
+    const row = this.#corruptError(at);
+    const main = row.revision?.main ?? this.#from;
+    const read = (from: number, to: number): Buffer => this.#store.readByteRange(file, from, to);
+    const next = findNextIntactRecord(read, this.#store.directoryOf(file), damaged, this.#end);
+    const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
+    // After an unwanted row, the damaged place may contain further rows, which would be missed.
+    const missed = main < this.#to && !(isUnwanted && isSingleCorruptRecord(read(damaged, next))) && !this.#store.rowless.has(file, damaged, next);
+    const what = 'record with a wrong checksum';
+    const error =
+      isUnwanted || row.revision === undefined ? new StoreCorruptError({ path: file.path, offset: damaged, what, size: next - damaged }) : row;
+    if (missed && this.#onCorrupt === undefined) throw error;
+    this.#offset = next;
+    this.#block = undefined;
+    if (missed) this.#onCorrupt?.(error);
+  }
+
+  #throwCorrupt(at: number): never {
+    throw this.#corruptError(at);
+  }
+
+  #corruptError(at: number): StoreCorruptError {
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
+    const mains = { from: file.firstMain, to: file.lastMain };
+    const row = identifyCorruptRow(this.#block as Buffer, at, mains);
+    const what =
+      row.revision === undefined ? 'record with a wrong checksum' : `row ${row.revision.main}.${row.revision.sub} with a wrong checksum`;
+    return new StoreCorruptError({ path: file.path, offset: this.#blockStart + at, what, ...row });
+  }
+}

@@ -1,0 +1,328 @@
+/**
+ * Opens the log, and decides which files of its directory belong to it.
+ *
+ * Nothing is changed before this program has recognised the format of every file. A file with rows
+ * is removed only if an intact rewritten file contains these rows. Any other file that does not
+ * belong to the log is renamed and kept.
+ */
+import { type Disk, DiskError } from '../../../base/disk.ts';
+import type { Log } from '../../../base/log.ts';
+import { StoreCorruptError } from '../../backend.ts';
+import { tryUnlink } from '../../files.ts';
+import { checkpointFileName, loadCheckpoint } from '../checkpoint/checkpoint.ts';
+import { NewerFormatError } from '../format-error.ts';
+import {
+  type LogPosition,
+  type SegmentHeader,
+  decodeSegmentHeader,
+  revlogFormatVersion,
+  headerRecordBytes,
+  isRowRecordType,
+  newerFormatVersion,
+  parseSegmentName,
+  revlogRecordType,
+  rowMainRevision,
+  rowSubRevision,
+} from '../format.ts';
+import { LogSegmentFile, logStartPosition, RowDirectory, type CorruptRecordHandler, walkSegmentRecords } from '../log-file.ts';
+import { isDurableBeyond, findFirstCommitRecord } from './recovery.ts';
+import { findReplayResumeOffset } from '../repair/salvage.ts';
+import type { SegmentReaderPool } from '../segment-readers.ts';
+
+export interface OpenLogResult {
+  /** Ascending; the last one is open for writing. */
+  readonly files: LogSegmentFile[];
+  /** Whether the log was empty: nothing was ever committed. */
+  readonly fresh: boolean;
+  /**
+   * The position up to which the log was durable when the index was last written. If something
+   * before it is missing, it was lost since then.
+   */
+  readonly durable: LogPosition;
+  /** Paths of leftovers that the disk refused to remove. */
+  readonly unremoved: readonly string[];
+}
+
+export interface OpenLogOptions {
+  readonly disk: Disk;
+  readonly dir: string;
+  readonly log: Log;
+  readonly readers: SegmentReaderPool;
+  /** Opens the log although a file is damaged; only the damaged records are lost. */
+  readonly opensDamaged: boolean;
+}
+
+interface Segment {
+  readonly name: string;
+  readonly path: string;
+  readonly first: number;
+  readonly last: number;
+  readonly generation: number;
+  /** The first bytes of the file. */
+  readonly head: Buffer;
+}
+
+/**
+ * Call this before anything in or near the store is changed. @throws NewerFormatError if a later
+ * release wrote the store
+ */
+export function refuseNewerFormat(disk: Disk, dir: string): void {
+  for (const name of disk.list(dir)) {
+    if (parseSegmentName(name) === undefined) continue;
+    const path = `${dir}/${name}`;
+    let head: Buffer;
+    try {
+      head = readHead(disk, path);
+    } catch (error) {
+      // Opening the log reports files that cannot be read.
+      if (error instanceof DiskError) continue;
+      throw error;
+    }
+    refuseNewerVersion(path, head);
+  }
+}
+
+function refuseNewerVersion(path: string, head: Buffer): void {
+  const version = newerFormatVersion(head);
+  if (version !== undefined) throw new NewerFormatError(path, version, revlogFormatVersion);
+}
+
+/**
+ * Opens the valid files, and removes leftovers as far as the disk allows it. @throws StoreCorruptError
+ * if a file is missing or damaged; NewerFormatError
+ */
+export function openLogFiles(place: OpenLogOptions): OpenLogResult {
+  const { disk, dir } = place;
+  const names = disk.list(dir);
+  const found = names.flatMap((name) => {
+    const parsed = parseSegmentName(name);
+    return parsed === undefined ? [] : [{ name, path: `${dir}/${name}`, ...parsed, head: readHead(disk, `${dir}/${name}`) }];
+  });
+  for (const f of found) refuseNewerVersion(f.path, f.head);
+  const { chosen, leftovers } = chooseSegments(dir, found);
+  const durable = durableEnd(disk, dir);
+  const { headers, broken } = readHeaders(place, chosen, durable);
+  const files = headers.map((header, i) => {
+    const { path } = chosen[i] as Segment;
+    const last = i === headers.length - 1;
+    return new LogSegmentFile(path, last ? disk.open(path, { write: true }) : place.readers.reader(path), header);
+  });
+  try {
+    for (const [i, f] of files.entries()) if (i < files.length - 1) loadRows(place, f, files[i + 1] as LogSegmentFile);
+    checkEnds(files);
+    for (const b of broken) quarantineSegment(place, b);
+    const unneeded = [...names.filter((name) => name.endsWith('.tmp')), ...leftovers.map((l) => l.name)].map((name) => `${dir}/${name}`);
+    const unremoved = unneeded.filter((path) => !tryUnlink(disk, path));
+    if (unneeded.length + broken.length > 0) disk.syncDir(dir);
+    return { files, fresh: files.length === 0, durable, unremoved };
+  } catch (error) {
+    for (const f of files) f.file.close();
+    throw error;
+  }
+}
+
+/** Creates the first segment of an empty log. */
+export function createFirstSegment(disk: Disk, dir: string): LogSegmentFile {
+  return LogSegmentFile.create(disk, dir, { first: 1, last: 1, generation: 0, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition });
+}
+
+function readHead(disk: Disk, path: string): Buffer {
+  const file = disk.open(path, { write: false });
+  try {
+    const head = Buffer.alloc(headerRecordBytes);
+    return head.subarray(0, file.read(head, 0));
+  } finally {
+    file.close();
+  }
+}
+
+/**
+ * Chooses between files that contain the same segments, because a rewrite has replaced the others.
+ */
+function chooseSegments(dir: string, found: Segment[]): { chosen: Segment[]; leftovers: Segment[] } {
+  found.sort((a, b) => a.first - b.first || b.last - a.last || b.generation - a.generation);
+  const chosen: Segment[] = [];
+  const leftovers: Segment[] = [];
+  let next = 1;
+  for (const f of found) {
+    if (f.first === next) {
+      chosen.push(f);
+      next = f.last + 1;
+    } else if (f.last < next) leftovers.push(f);
+    else throw new StoreCorruptError({ path: dir, offset: 0, what: `segment ${next} of the revision log is missing` });
+  }
+  return { chosen, leftovers };
+}
+
+/**
+ * End of the commit that the index contains, which became durable before the index. Without an
+ * index, the start of the log.
+ */
+function durableEnd(disk: Disk, dir: string): LogPosition {
+  const { loaded } = loadCheckpoint(disk, dir);
+  if (loaded !== undefined) return loaded.state.end;
+  // Even an unreadable checkpoint proves that there was a commit.
+  return disk.stat(`${dir}/${checkpointFileName}`) === undefined ? logStartPosition : { segment: 1, offset: headerRecordBytes };
+}
+
+/**
+ * Reads the headers. A damaged one is accepted only in segments that were created for a commit
+ * which never became durable.
+ */
+function readHeaders(place: OpenLogOptions, chosen: readonly Segment[], durable: LogPosition): { headers: SegmentHeader[]; broken: Segment[] } {
+  const headers: SegmentHeader[] = [];
+  for (const [i, f] of chosen.entries()) {
+    const header = decodeSegmentHeader(f.head);
+    if (header !== undefined && header.first === f.first && header.last === f.last && header.generation === f.generation) {
+      headers.push(header);
+      continue;
+    }
+    const rest = chosen.slice(i);
+    if (f.first > durable.segment && !rest.some((r) => r.generation !== 0 || hasDurableCommit(place, r))) return { headers, broken: rest };
+    const made = place.opensDamaged ? headerFromContent(place, f) : undefined;
+    if (made === undefined) throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
+    place.log.warn('a log segment has a damaged header; it was read without it', { path: f.path });
+    headers.push(made);
+  }
+  return { headers, broken: [] };
+}
+
+/**
+ * Restores a damaged header: a part of it is in the file's name, the rest in the first commit of a
+ * segment that was never rewritten.
+ */
+function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHeader | undefined {
+  const { first, last, generation } = segment;
+  const header = { first, last, generation, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition };
+  if (generation !== 0) return header;
+  const file = place.readers.reader(segment.path);
+  try {
+    const commit = findFirstCommitRecord(new LogSegmentFile(segment.path, file, header));
+    if (commit === undefined) return undefined;
+    // If the first commit itself is lost, nothing is known about earlier ones, and nothing needs to
+    // be.
+    return commit.before.segment === first ? header : { ...header, before: commit.before, commitsBefore: commit.number - 1 };
+  } finally {
+    file.close();
+  }
+}
+
+/** Whether a segment contains a commit that proves that the log was durable up to this segment. */
+function hasDurableCommit(place: OpenLogOptions, segment: Segment): boolean {
+  const file = place.readers.reader(segment.path);
+  const header = { first: segment.first, last: segment.first, generation: 0, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition };
+  try {
+    return isDurableBeyond(new LogSegmentFile(segment.path, file, header), 0);
+  } finally {
+    file.close();
+  }
+}
+
+/**
+ * Renames a segment without a durable commit, so that it no longer belongs to the log. The WAL
+ * contains its entries. The file is never removed automatically.
+ */
+function quarantineSegment(place: OpenLogOptions, segment: Segment): void {
+  const { disk, log } = place;
+  const { path } = segment;
+  if (isEmpty(disk, path)) {
+    disk.unlink(path);
+    log.info('removed a log segment without a durable commit', { path });
+    return;
+  }
+  const aside = findQuarantinePath(disk, path);
+  disk.rename(path, aside);
+  log.warn('set aside a log segment without a durable commit; it can be removed once the member is well', { path: aside });
+}
+
+/** Finds an unused name under which a segment can be kept. */
+export function findQuarantinePath(disk: Disk, path: string): string {
+  let aside = `${path}.broken`;
+  for (let n = 2; disk.stat(aside) !== undefined; n++) aside = `${path}.broken-${n}`;
+  return aside;
+}
+
+/** Whether a segment contains only its header. */
+function isEmpty(disk: Disk, path: string): boolean {
+  const file = disk.open(path, { write: false });
+  try {
+    const block = Buffer.alloc(256 * 1024);
+    for (let at = headerRecordBytes; ;) {
+      const n = file.read(block, at);
+      if (n === 0) return true;
+      for (let i = 0; i < n; i++) if (block[i] !== 0) return false;
+      at += n;
+    }
+  } finally {
+    file.close();
+  }
+}
+
+/** Reads the row statistics of a finished segment from its trailer, or counts the rows. */
+function loadRows(place: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile): void {
+  if (f.loadTrailer()) return;
+  if (f.original) {
+    // A segment that was never rewritten can be used without its trailer: count its rows.
+    const expected = next.header.before;
+    if (expected.segment !== f.last || expected.offset > f.file.size())
+      throw new StoreCorruptError({ path: f.path, offset: f.file.size(), what: 'segment cut short' });
+    f.end = expected.offset;
+  } else {
+    const footer = place.opensDamaged ? findFooterOffset(f) : undefined;
+    if (footer === undefined)
+      throw new StoreCorruptError({ path: f.path, offset: Math.max(0, f.file.size() - 1), what: 'segment without a trailer' });
+    f.end = footer;
+  }
+  rebuildRowStats(f, place.opensDamaged);
+  f.sealed = true;
+  place.log.warn('a log segment had no readable trailer; its rows were counted anew', { path: f.path });
+}
+
+/** Rebuilds a file's row statistics and directory from its records. */
+function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
+  f.rows = 0;
+  f.rowBytes = 0;
+  f.setDirectory(new RowDirectory());
+  const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(f, offset, f.end, { from: f.lastMain, to: Infinity });
+  const each = (b: Buffer, at: number, offset: number): void => {
+    if (isRowRecordType(b[at + 8] as number)) f.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
+  };
+  walkSegmentRecords(f, headerRecordBytes, f.end, true, each, opensDamaged ? passOver : undefined);
+}
+
+/**
+ * Finds the end of the rows in a rewritten file whose trailer is unreadable; undefined if the file
+ * was truncated.
+ */
+function findFooterOffset(f: LogSegmentFile): number | undefined {
+  const size = f.file.size();
+  let end: number | undefined;
+  const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(f, offset, size, { from: 0, to: Infinity });
+  f.setDirectory(new RowDirectory());
+  walkSegmentRecords(
+    f,
+    headerRecordBytes,
+    size,
+    true,
+    (b, at, offset) => {
+      if (b[at + 8] === revlogRecordType.footer) end ??= offset;
+    },
+    passOver,
+  );
+  return end;
+}
+
+function checkEnds(files: readonly LogSegmentFile[]): void {
+  for (const [i, f] of files.entries()) {
+    const before = files[i - 1];
+    if (before === undefined) continue;
+    const sealedAt = f.header.before;
+    if (sealedAt === logStartPosition) continue;
+    if (f.original && before.original && (sealedAt.segment !== before.last || sealedAt.offset !== before.end) && before.sealed)
+      throw new StoreCorruptError({
+        path: before.path,
+        offset: before.end,
+        what: `segment does not end where the next one says (${sealedAt.offset})`,
+      });
+  }
+}

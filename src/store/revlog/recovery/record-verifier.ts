@@ -1,0 +1,83 @@
+/** Checks the records of a segment that arrives in chunks of any length. */
+import { crc32c } from '../../../base/crc32c.ts';
+import { recordHeaderBytes, revlogRecordTypeMax } from '../format.ts';
+import { sharedChecksumCopier, rowCopierInputBytes } from '../row-copier.ts';
+
+/** Number of leading bytes that a record's checksum does not cover: the checksum itself. */
+const crcBytes = 4;
+const typeAt = 8;
+
+const isPlausibleHeader = (length: number, type: number): boolean => length >= recordHeaderBytes && type > 0 && type <= revlogRecordTypeMax;
+
+export class SegmentRecordVerifier {
+  readonly #copier = sharedChecksumCopier();
+  readonly #head = Buffer.alloc(recordHeaderBytes);
+  #headBytes = 0;
+  /** Number of bytes of the current record that follow its header. */
+  #missing = 0;
+  #crc = 0;
+  #isCorrupt = false;
+  /** Where the current record begins. It does not move past a damaged one. */
+  offset = 0;
+
+  /** Whether all records are intact, and the last one ends with the last byte. */
+  get isWhole(): boolean {
+    return !this.#isCorrupt && this.#headBytes === 0;
+  }
+
+  push(chunk: Uint8Array): void {
+    for (let at = 0; at < chunk.length; at += rowCopierInputBytes) {
+      const part = chunk.subarray(at, at + rowCopierInputBytes);
+      this.#copier?.input.set(part);
+      this.#check(part);
+    }
+  }
+
+  /** Creates no object for a record, since a store has millions. The copier's input has the same bytes. */
+  #check(part: Uint8Array): void {
+    for (let at = 0; at < part.length && !this.#isCorrupt;) {
+      if (this.#headBytes === 0) at = this.#skipIntact(at, part.length);
+      if (this.#headBytes < recordHeaderBytes) {
+        while (this.#headBytes < recordHeaderBytes && at < part.length) this.#head[this.#headBytes++] = part[at++] as number;
+        if (this.#headBytes < recordHeaderBytes) return;
+        this.#begin();
+      } else {
+        const end = Math.min(part.length, at + this.#missing);
+        this.#crc = this.#copier?.inputCrc(at, end, this.#crc) ?? crc32c(this.#crc, part, at, end);
+        this.#missing -= end - at;
+        at = end;
+      }
+      if (this.#missing === 0 && !this.#isCorrupt) this.#end();
+    }
+  }
+
+  /** Passes over the intact records that are completely in the copier's input. @returns where they end */
+  #skipIntact(from: number, to: number): number {
+    const copier = this.#copier;
+    if (copier === undefined) return from;
+    const { inputView } = copier;
+    let at = from;
+    while (at + recordHeaderBytes <= to) {
+      const length = inputView.getUint32(at + crcBytes, true);
+      if (at + length > to || !isPlausibleHeader(length, inputView.getUint8(at + typeAt))) break;
+      if (copier.inputCrc(at + crcBytes, at + length) !== inputView.getUint32(at, true)) break;
+      at += length;
+    }
+    this.offset += at - from;
+    return at;
+  }
+
+  #begin(): void {
+    const length = this.#head.readUInt32LE(crcBytes);
+    this.#isCorrupt = !isPlausibleHeader(length, this.#head[typeAt] as number);
+    this.#missing = length - recordHeaderBytes;
+    this.#crc = crc32c(0, this.#head, crcBytes);
+  }
+
+  #end(): void {
+    this.#isCorrupt = this.#crc !== this.#head.readUInt32LE(0);
+    if (this.#isCorrupt) return;
+    this.offset += this.#head.readUInt32LE(crcBytes);
+    this.#headBytes = 0;
+  }
+}

@@ -1,0 +1,531 @@
+/**
+ * Reads the log into the index: at a start only the part after the index's checkpoint, and
+ * everything if the index has to be rebuilt. With `opensDamaged`, only the damaged records are
+ * lost, and they are reported.
+ */
+import { copyBytes } from '../../../base/bytes.ts';
+import { pageCacheBypassBytesMin } from '../../../base/disk.ts';
+import { type BucketName, bucketNames, StoreCorruptError } from '../../backend.ts';
+import { bucketNameToNumber } from '../../bucket-numbers.ts';
+import { firstKeyIndexPosition, type IndexVersionWithKey } from '../../index/key-index.ts';
+import { IndexPageError } from '../../index/page-format.ts';
+import { boltBucketEntryBytes } from '../bolt-size.ts';
+import type { CheckpointState } from '../checkpoint/checkpoint.ts';
+import { checkpointBytesFactorMax } from '../checkpoint/checkpoint-schedule.ts';
+import {
+  decodeBucketChange,
+  decodeCommitRecord,
+  decodeBucketImage,
+  forEachKilledRevision,
+  headerRecordBytes,
+  isRowRecordType,
+  readKeyValueFields,
+  type KeyValueFields,
+  type LogPosition,
+  recordHeaderBytes,
+  revlogRecordType,
+  rowMainRevision,
+  rowSubRevision,
+  rowValue,
+  rowValueStart,
+} from '../format.ts';
+import { IndexBulkLoader } from '../checkpoint/index-bulk-loader.ts';
+import { type LogSegmentFile, RowDirectory, type CorruptRecordHandler, walkSegmentRecords } from '../log-file.ts';
+import { unknownSubRevision } from '../log-state.ts';
+import type { SegmentStore } from '../log-store.ts';
+import { findQuarantinePath } from './open-log.ts';
+import { findLogTail, readCommitRecord } from './recovery.ts';
+import { WasmRowCopier } from '../row-copier.ts';
+import { RowRecordReader } from './row-reader.ts';
+import { firstCorruptRowBytes, isSingleCorruptRecord, findReplayResumeOffset, identifyRowByNeighbors, looksLikeCommitRecord } from '../repair/salvage.ts';
+import { RevisionSet } from '../revision-set.ts';
+import { workerSortBatchBytes, type SegmentScanResult } from '../segment-rows.ts';
+import { type ScannedSegmentRange, ParallelSegmentScan } from '../parallel-segment-scan.ts';
+import type { StoreComponents } from '../store-components.ts';
+import { UnmarkedDeadRows } from '../repair/unmarked-dead-rows.ts';
+import { correctSingleByteError } from '../repair/single-byte-error.ts';
+
+/** Interval between log lines about the progress of a new index, ms. */
+const progressLogIntervalMs = 5000;
+/** Number of rows after which the time is looked at. */
+const rowsPerClockCheck = 64 * 1024;
+/** Number of main revisions whose keys one search of the index collects: more than a bad sector holds. */
+const searchedMains = 4096;
+
+/** What the new index gets in the end, and what reads the log. */
+interface IndexBuildState {
+  readonly load: IndexBulkLoader;
+  readonly killed: RevisionSet;
+  readonly copier: WasmRowCopier | undefined;
+  readonly row: RowRecordReader;
+}
+
+export interface TornTail {
+  readonly path: string;
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+export class LogReplay {
+  readonly #parts: StoreComponents;
+  /** The position up to which the log was durable when the index was last written. */
+  readonly #knownDurable: LogPosition;
+  /** Rows that were found damaged when the log was read; only with `opensDamaged`. */
+  readonly damaged: StoreCorruptError[] = [];
+  /**
+   * Buckets whose content is incomplete because of such damage: it does not match the last commit.
+   */
+  readonly incomplete: BucketName[] = [];
+  /** The end of the log that was cut off, if it had a record that is not intact. */
+  torn: TornTail | undefined;
+  /** Newest revision that can be in the last segment. */
+  #mainMax = 0;
+  /** The last row that was replayed. */
+  readonly #last = { main: 0, sub: 0 };
+  #versions = 0;
+  /** The last segment with a damaged record that could not be identified; 0 = none. */
+  #lostUpTo = 0;
+  /** While the whole log is read: collects what the index gets in the end. */
+  #building: IndexBuildState | undefined;
+  /** Keys by revision, for each search of the index by its first main revision. */
+  readonly #searched = new Map<number, ReadonlyMap<string, Uint8Array>>();
+
+  #loggedAtMs: number;
+
+  constructor(parts: StoreComponents, knownDurable: LogPosition) {
+    this.#parts = parts;
+    this.#knownDurable = knownDurable;
+    this.#loggedAtMs = parts.clock.mono();
+  }
+
+  /**
+   * Continues from the last checkpoint of the index. @throws IndexPageError if the index is
+   * unusable, CorruptError
+   */
+  fromCheckpoint(checkpoint: CheckpointState, directory: RowDirectory): void {
+    const { log, state, pages, dir, options } = this.#parts;
+    const { end } = checkpoint;
+    const shown = log.fileOf(end.segment);
+    const commit = shown !== undefined && shown.original ? readCommitRecord(shown, checkpoint.at) : undefined;
+    if (commit === undefined && options.opensDamaged === true && shown?.original === true && shown.file.size() >= end.offset)
+      throw new IndexPageError({ path: shown.path, offset: checkpoint.at.offset, what: 'the commit that the index shows is damaged' });
+    if (shown === undefined || commit === undefined || commit.number !== checkpoint.commit) {
+      const path = shown?.path ?? dir;
+      throw new StoreCorruptError({
+        path,
+        offset: checkpoint.at.offset,
+        what: `the log does not have commit ${checkpoint.commit}, which the index shows`,
+      });
+    }
+    // Free the index pages of files that were replaced since the checkpoint.
+    for (const f of checkpoint.files) {
+      const now = log.fileOf(f.first);
+      if (now !== undefined && now.first === f.first && now.last === f.last && now.header.generation === f.generation) {
+        now.bitmaps = [...f.bitmaps];
+        now.deadBytes = f.deadBytes;
+        if (f.unplacedDead !== undefined) now.unplacedDead = new UnmarkedDeadRows(f.unplacedDead);
+      } else for (const page of f.bitmaps) if (page !== 0) pages.free(page);
+    }
+    for (const f of log.files) {
+      if (f.original || checkpoint.files.some((c) => c.first === f.first && c.last === f.last && c.generation === f.header.generation))
+        continue;
+      if (!this.#markFooterDead(f)) throw new IndexPageError({ path: f.path, offset: f.end, what: 'footer with a wrong checksum' });
+    }
+    if (!shown.sealed || shown === log.tail) {
+      Object.assign(shown, checkpoint.tail);
+      shown.setDirectory(directory);
+    }
+    state.take(commit, end);
+    state.firstReplacing = checkpoint.firstReplacing ?? 1;
+    this.#versions = commit.liveRows;
+    this.#last.main = commit.lastMain;
+    this.#last.sub = unknownSubRevision;
+    this.#from(end);
+  }
+
+  /** Replays the log after a position, and cuts off its torn tail. */
+  #from(start: LogPosition): void {
+    const { log } = this.#parts;
+    const { tail } = log;
+    for (const file of log.files) {
+      if (file === tail || file.last < start.segment) continue;
+      const from = file.first === start.segment ? start.offset : headerRecordBytes;
+      this.#read(file, from, file.end, false, true);
+    }
+    this.#readTail(tail, tail.first === start.segment ? start.offset : headerRecordBytes);
+  }
+
+  #readTail(tail: LogSegmentFile, from: number): void {
+    const { disk, dir, options, state, checkpoints, commits } = this.#parts;
+    const passOver: CorruptRecordHandler = (_b, _at, offset) => findReplayResumeOffset(tail, offset, tail.file.size(), { from: 0, to: Infinity });
+    const found = findLogTail(tail, from, this.#knownDurable, options.opensDamaged === true ? passOver : undefined);
+    this.#mainMax = found.commit?.lastMain ?? 0;
+    tail.sealed = false;
+    tail.end = found.end;
+    if (found.isTorn) this.torn = { path: tail.path, offset: found.end, bytes: found.cutBytes };
+    if (found.lostCommit) this.#saveTruncatedTail(tail, found.end, found.cutBytes);
+    if (tail.file.size() > found.end) {
+      tail.file.truncate(found.end);
+      options.log.info('cut the revision log after its last whole commit', { path: tail.path, offset: found.end, bytes: found.cutBytes });
+    }
+    // If the previous process was killed before a sync, the last bytes, and the name of a new
+    // segment, may exist only in the system's memory. Sync them, since a long replay writes an
+    // index that relies on them.
+    tail.file.sync();
+    disk.syncDir(dir);
+    if (from === headerRecordBytes) resetRows(tail);
+    this.#read(tail, from, found.end, true, found.isDamaged);
+    // The very first commit never became durable.
+    if (found.commit === undefined && found.end === headerRecordBytes && tail.first === 1) state.imageSegment = state.imageDurable = 1;
+    if (state.commitNumber < tail.header.commitsBefore)
+      throw new StoreCorruptError({ path: tail.path, offset: 0, what: `commits before number ${tail.header.commitsBefore} are missing` });
+    state.commitEnd = found.commit === undefined && tail.first > 1 ? tail.header.before : { segment: tail.last, offset: found.end };
+    state.durableCommit = state.commitNumber;
+    state.durableIndex = state.consistentIndex;
+    state.imageDurable = state.imageSegment;
+    checkpoints.bytesSince = found.end - from;
+    if (state.imageSegment < tail.last) commits.beginImage();
+  }
+
+  /**
+   * Saves a copy of the records that belonged to a damaged commit. Usually the WAL contains them,
+   * too; if it begins later, a person may need the copy.
+   */
+  #saveTruncatedTail(tail: LogSegmentFile, from: number, bytes: number): void {
+    const { disk, options } = this.#parts;
+    const path = findQuarantinePath(disk, tail.path);
+    const b = Buffer.alloc(bytes);
+    tail.read(b, from);
+    const file = disk.open(path, { write: true, create: true, truncate: true });
+    try {
+      file.write(b, 0);
+      file.sync();
+    } finally {
+      file.close();
+    }
+    options.log.warn('the last commit of the revision log is damaged; what it ended was set aside, and comes from the WAL again', { path });
+  }
+
+  /** Fills an empty index from the whole log. */
+  everything(): void {
+    const { log, index, checkpoints, options, disk, dir } = this.#parts;
+    const finished = log.files.slice(0, -1);
+    const uncached = finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? pageCacheBypassBytesMin);
+    const shared = ParallelSegmentScan.begin(finished, uncached, options.startSegmentHelper);
+    const load = new IndexBulkLoader(index, { disk, dir, ...(shared === undefined ? {} : { batchBytes: workerSortBatchBytes }) });
+    const killed = new RevisionSet();
+    this.#building = { load, killed, copier: WasmRowCopier.make(), row: new RowRecordReader() };
+    try {
+      this.#readFinished(finished, uncached, shared);
+      resetRows(log.tail);
+      this.#readTail(log.tail, headerRecordBytes);
+      const rows = log.files.reduce((sum, file) => sum + file.rows, 0);
+      let seen = 0;
+      this.#versions = load.finish({
+        isDead: (main, sub) => {
+          if (++seen % rowsPerClockCheck === 0) this.#logProgress({ rows: seen, of: rows });
+          return killed.has(main, sub);
+        },
+        leftOut: (segment, offset, size) => log.markDead(log.fileOf(segment) as LogSegmentFile, offset, size),
+      });
+    } finally {
+      shared?.close();
+      load.close();
+      this.#building = undefined;
+    }
+    checkpoints.bytesSince = checkpointBytesFactorMax * options.checkpointBytes;
+    if (options.opensDamaged === true && this.#lostUpTo === 0) this.#recount();
+  }
+
+  /**
+   * Earlier damage can have changed the number of rows. That is reported like a damaged row, since the
+   * keys may differ from those of other members. Snapshots fail while the store counts another number.
+   */
+  #recount(): void {
+    const { state, options, dir } = this.#parts;
+    if (state.liveRows === this.#versions) return;
+    const fields = { path: dir, rows: this.#versions, counted: state.liveRows };
+    options.log.error('the revision log has other rows than the store counted; keys may be missing, or deleted ones back', fields);
+    const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;
+    // Rows that are known to be damaged may explain it, and can be repaired.
+    if (this.damaged.length === 0) this.damaged.push(new StoreCorruptError({ path: dir, offset: 0, what }));
+    state.liveRows = this.#versions;
+  }
+
+  #readFinished(files: readonly LogSegmentFile[], uncached: boolean, shared: ParallelSegmentScan | undefined): void {
+    for (const [i, file] of files.entries()) {
+      const rows = shared?.takeScanResult(i);
+      const from = rows === undefined ? headerRecordBytes : this.#takeRows(file, rows);
+      const walk = (): void => this.#read(file, from, file.end, false, true);
+      if (uncached && from < file.end) file.uncached(walk);
+      else walk();
+      if (!file.original) this.#markFooterDead(file);
+      this.#logProgress({ files: i + 1, of: files.length + 1 });
+    }
+    if (shared === undefined) return;
+    const { sorted, lost } = shared.finish();
+    this.#building?.load.addSorted(sorted);
+    if (lost.length > 0) this.#readRowsAgain(lost);
+  }
+
+  /** Reads the part of another thread that has ended. All but the rows was already taken. */
+  #readRowsAgain(parts: readonly ScannedSegmentRange[]): void {
+    const { options, dir } = this.#parts;
+    options.log.warn('the thread that helped to read the revision log has ended; reading its part again', {
+      path: dir,
+      files: parts.length,
+    });
+    const last = { ...this.#last };
+    for (const { file, to } of parts) {
+      // Less than all rows of the file.
+      Object.assign(this.#last, { main: 0, sub: 0 });
+      this.#read(file, headerRecordBytes, to, false, true, true);
+    }
+    Object.assign(this.#last, last);
+  }
+
+  /** Takes what another thread has read of a file, except for the rows. @returns where to read on */
+  #takeRows(file: LogSegmentFile, { readTo, rows, lastMain, lastSub, firstReplacing, others, offsets }: SegmentScanResult): number {
+    const { state } = this.#parts;
+    const b = Buffer.from(others.buffer, others.byteOffset, others.length);
+    let at = 0;
+    for (const offset of offsets) {
+      this.#apply(file, b, at, offset, false);
+      at += b.readUInt32LE(at + 4);
+    }
+    if (rows > 0) Object.assign(this.#last, { main: lastMain, sub: lastSub });
+    if (state.firstReplacing === 0) state.firstReplacing = firstReplacing;
+    return readTo;
+  }
+
+  /** Logs the progress of a new index, from time to time. */
+  #logProgress(progress: Readonly<Record<string, number>>): void {
+    const { clock, options, dir } = this.#parts;
+    const now = clock.mono();
+    if (now - this.#loggedAtMs < progressLogIntervalMs) return;
+    this.#loggedAtMs = now;
+    options.log.info('rebuilding the index from the revision log', { path: dir, ...progress });
+  }
+
+  /**
+   * `note`: count the file's rows again. `check`: verify checksums, unless that was just done.
+   * `rowsOnly`: pass over all other records.
+   */
+  #read(file: LogSegmentFile, from: number, to: number, note: boolean, check: boolean, rowsOnly = false): void {
+    const takeDamaged: CorruptRecordHandler = (b, at, offset) => this.#applyCorrupt(file, b, at, offset, to, note);
+    const take = (b: Buffer, at: number, offset: number): void => {
+      if (!rowsOnly || isRowRecordType(b[at + 8] as number)) this.#apply(file, b, at, offset, note);
+    };
+    walkSegmentRecords(file, from, to, check, take, takeDamaged, this.#building?.copier);
+  }
+
+  /**
+   * Adds a damaged row to the index if it can be identified. @returns the offset of the next intact
+   * record; undefined if damage is not allowed
+   */
+  #applyCorrupt(file: LogSegmentFile, b: Buffer, at: number, offset: number, end: number, note: boolean): number | undefined {
+    if (this.#parts.options.opensDamaged !== true) return undefined;
+    const { path } = file;
+    const before = this.#last;
+    const mainMax = note ? this.#mainMax : file.lastMain;
+    const next = findReplayResumeOffset(file, offset, end, { from: before.main, to: mainMax });
+    // A later commit contains everything that this one did.
+    if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
+    const place = readFileRange(file, b, { at, offset, bytes: next - offset });
+    // What follows the record does not belong to its key.
+    const record = correctSingleByteError(place.subarray(0, firstCorruptRowBytes(place)));
+    const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
+    if (row === undefined) {
+      this.#reportLostBytes(file, offset, next);
+      return next;
+    }
+    const { revision, key } = row;
+    const { main, sub } = revision;
+    this.damaged.push(new StoreCorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }));
+    const { lease } = readKeyValueFields(record.subarray(rowValueStart(record, 0)));
+    const isTombstone = record[8] === revlogRecordType.tombstone;
+    this.#applyRow(file, offset, record.length, main, sub, isTombstone, { key, lease, version: 0, createRevision: 0 }, note);
+    if (!isSingleCorruptRecord(place)) this.#reportLostBytes(file, record.length < place.length ? offset + record.length : offset, next);
+    return next;
+  }
+
+  /** Reports bytes that may have held any records. */
+  #reportLostBytes(file: LogSegmentFile, offset: number, end: number): void {
+    this.damaged.push(new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }));
+    this.#lostUpTo = file.last;
+  }
+
+  #apply(file: LogSegmentFile, b: Buffer, at: number, offset: number, note: boolean): void {
+    const { index } = this.#parts;
+    const type = b[at + 8] as number;
+    if (isRowRecordType(type) && this.#building !== undefined) this.#loadRow(this.#building.row.readRow(b, at, file.first, offset), file, note);
+    else if (isRowRecordType(type)) {
+      const fields = readKeyValueFields(rowValue(b, at));
+      this.#applyRow(file, offset, b.readUInt32LE(at + 4), rowMainRevision(b, at), rowSubRevision(b, at), type === revlogRecordType.tombstone, fields, note);
+    } else if (type === revlogRecordType.kills) this.#applyKills(b, at);
+    else if (type === revlogRecordType.change) {
+      const { bucket, key, value } = decodeBucketChange(b, at);
+      index.set(bucket, key, value);
+    } else if (type === revlogRecordType.image) {
+      const image = decodeBucketImage(b, at);
+      index.replaceBuckets(image.from, image.to, image.entries);
+    } else if (type === revlogRecordType.commit && file.original) this.#applyCommit(file, b, at, offset);
+  }
+
+  /** Like `#applyRow`, for a new index. */
+  #loadRow(row: RowRecordReader, file: LogSegmentFile, note: boolean): void {
+    this.#noteRow(file, row, note);
+    this.#building?.load.addRow(row);
+  }
+
+  #applyCommit(file: LogSegmentFile, b: Buffer, at: number, offset: number): void {
+    const { state, checkpoints, pages, housekeeping } = this.#parts;
+    const c = decodeCommitRecord(b, at);
+    if (c === undefined) throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
+    const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
+    state.take(c, end);
+    // Write the index from time to time, so that a long replay does not fill the memory with
+    // changed pages. A new index does that itself. After damage, do not write it: the member may
+    // refuse to start, and with this index the next start would not notice the damage.
+    const isLarge = !pages.spill && pages.dirtyPages > pages.dirtyPagesMax;
+    if (!isLarge || this.damaged.length > 0 || housekeeping.isBackingOff || this.#building !== undefined) return;
+    checkpoints.writeEarly(c, end);
+  }
+
+  #applyRow(
+    file: LogSegmentFile,
+    offset: number,
+    size: number,
+    main: number,
+    sub: number,
+    tombstone: boolean,
+    row: KeyValueFields,
+    note: boolean,
+  ): void {
+    const { key, lease, version, createRevision } = row;
+    this.#noteRow(file, { main, sub, tombstone, version, offset, size }, note);
+    const segment = file.first;
+    if (this.#building === undefined)
+      this.#parts.index.append(key, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
+    else this.#building.load.add({ key, main, sub, tombstone, segment, offset, size, lease, version, createRevision });
+  }
+
+  #noteRow(
+    file: LogSegmentFile,
+    { main, sub, tombstone, version, offset, size }: Pick<RowRecordReader, 'main' | 'sub' | 'tombstone' | 'version' | 'offset' | 'size'>,
+    note: boolean,
+  ): void {
+    if (note) file.noteRow(main, sub, offset, size);
+    this.#last.main = main;
+    this.#last.sub = sub;
+    this.#versions++;
+    this.#parts.state.noteVersion(main, tombstone, version);
+  }
+
+  #applyKills(b: Buffer, at: number): void {
+    const killed = this.#building?.killed;
+    forEachKilledRevision(b, at, (main, sub) => {
+      if (killed === undefined) this.#applyKill(main, sub);
+      else killed.add(main, sub);
+    });
+  }
+
+  /**
+   * Removes one version from the index; each dead version has its own kill record. It may be the
+   * newest version known here, if a rewrite has already removed the later one, often a tombstone,
+   * from its segment.
+   */
+  #applyKill(main: number, sub: number): void {
+    const { log, dead } = this.#parts;
+    let found: ReturnType<SegmentStore['findRevision']>;
+    try {
+      found = log.findRevision(main, sub);
+    } catch (error) {
+      const { key } = dead.skipCorruptRow(error);
+      if (key !== undefined && this.#removeVersion(key, main, sub)) return;
+      const indexed = this.#keyInIndex(main, sub);
+      if (indexed !== undefined) this.#removeVersion(indexed, main, sub);
+      return;
+    }
+    if (found === undefined) return;
+    const { key } = readKeyValueFields(rowValue(found.row.bytes, found.row.at));
+    this.#removeVersion(copyBytes(key), main, sub);
+    log.markDead(found.file, found.row.offset, found.row.size);
+  }
+
+  /** @returns false if the index has no such version */
+  #removeVersion(key: Uint8Array, main: number, sub: number): boolean {
+    const version = this.#parts.index.forget(key, { main, sub });
+    if (version === undefined) return false;
+    this.#versions--;
+    this.#parts.dead.mark(version);
+    return true;
+  }
+
+  /** Finds the key of a row whose bytes no longer tell it. Reads the whole index, once for neighbouring rows. */
+  #keyInIndex(main: number, sub: number): Uint8Array | undefined {
+    const from = main - (main % searchedMains);
+    let keys = this.#searched.get(from);
+    if (keys === undefined) {
+      const found: IndexVersionWithKey[] = [];
+      this.#parts.index.versionsOf({ from, to: from + searchedMains - 1 }, firstKeyIndexPosition, Infinity, found);
+      keys = new Map(found.map(({ key, version }) => [`${version.main}.${version.sub}`, key]));
+      this.#searched.set(from, keys);
+    }
+    return keys.get(`${main}.${sub}`);
+  }
+
+  /**
+   * Marks the rows listed in the footer as dead. @returns false if the footer is damaged; a replay
+   * of the whole log then finds their kill records
+   */
+  #markFooterDead(file: LogSegmentFile): boolean {
+    const { log, options } = this.#parts;
+    const offsets = file.footerDead();
+    if (offsets === undefined) {
+      if (options.opensDamaged === true) return false;
+      throw new StoreCorruptError({ path: file.path, offset: file.end, what: 'footer with a wrong checksum' });
+    }
+    const b = Buffer.alloc(recordHeaderBytes);
+    for (const offset of offsets) {
+      file.read(b, offset);
+      log.markDead(file, offset, b.readUInt32LE(4));
+    }
+    return true;
+  }
+
+  /**
+   * Compares the index with the last commit, to find out whether rows or entries of the small
+   * buckets were lost because of damage.
+   */
+  countLosses(): void {
+    const { state, index } = this.#parts;
+    if (this.#lostUpTo === 0) return;
+    state.liveRows = this.#versions;
+    // Damage before the last complete image does not matter, since the image contains everything.
+    if (this.#lostUpTo < state.imageSegment) return;
+    for (const name of bucketNames) {
+      let bytes = 0;
+      for (const [key, value] of index.entries(name)) bytes += boltBucketEntryBytes(key, value);
+      if (bytes !== state.size.buckets[bucketNameToNumber(name)]) this.incomplete.push(name);
+    }
+  }
+}
+
+function resetRows(f: LogSegmentFile): void {
+  f.rows = 0;
+  f.rowBytes = 0;
+  f.setDirectory(new RowDirectory());
+}
+
+/** Bytes of a file, from a buffer that has them at `at` if it is long enough. */
+function readFileRange(
+  file: LogSegmentFile,
+  b: Buffer,
+  { at, offset, bytes }: { readonly at: number; readonly offset: number; readonly bytes: number },
+): Buffer {
+  if (at + bytes <= b.length) return b.subarray(at, at + bytes);
+  const whole = Buffer.alloc(bytes);
+  file.read(whole, offset);
+  return whole;
+}

@@ -1,0 +1,326 @@
+/**
+ * Sorts the entries of an index by key. Those that do not fit in memory go to temporary files, sorted
+ * in parts, which are then read side by side. So each entry is written once, whatever the size of the
+ * index.
+ */
+import { crc32 } from 'node:zlib';
+import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
+import { StoreCorruptError } from '../../backend.ts';
+import { tryUnlink } from '../../files.ts';
+import {
+  commonKeyPrefixBytes,
+  compareEntryKeys,
+  copyEntryBytes,
+  allocateEntryBuffer,
+  indexEntryBytes,
+  type KeyIndexEntry,
+  entryKeyOffset,
+  entryKeySortPrefix,
+  entryMainRevision,
+  IndexEntryBatch,
+  type SortedEntryRun,
+  entrySubRevision,
+  toDataView,
+} from '../row-batch.ts';
+import type { RowRecordReader } from './row-reader.ts';
+
+/** Size of the entries in memory. A million keys of usual length fit in. */
+const batchBytesDefault = 64 * 1024 * 1024;
+/** Number of bytes that are read or written at a time; one buffer of this size for each file. */
+const blockBytes = 128 * 1024;
+
+export interface IndexSorterOptions {
+  readonly disk: Disk;
+  /** Directory for temporary files. A start removes those that a crash has left. */
+  readonly dir: string;
+  readonly batchBytes?: number;
+  /** Beginning of the names of temporary files. */
+  readonly prefix?: string;
+}
+
+/** A temporary file with entries in order. */
+export interface SortedRunFile {
+  readonly path: string;
+  readonly blocks: readonly Block[];
+  /** See `SortedEntryRun`. */
+  readonly commonBytes: number;
+}
+
+export class IndexEntrySorter {
+  readonly #options: IndexSorterOptions;
+  readonly #batchBytes: number;
+  #batch: IndexEntryBatch;
+  /** Why a part had to stay in memory. */
+  #spillError: DiskError | undefined;
+  /** Sorted parts. */
+  readonly #runs: SortedEntryRun[] = [];
+  #lastMain = 0;
+
+  constructor(place: IndexSorterOptions) {
+    this.#options = place;
+    this.#batchBytes = place.batchBytes ?? batchBytesDefault;
+    this.#batch = new IndexEntryBatch(this.#batchBytes);
+  }
+
+  /**
+   * Adds an entry, whose key is copied. Revisions should increase: each one that is lower than the one
+   * before begins a new part.
+   */
+  add(entry: KeyIndexEntry): void {
+    this.#prepare(entry.key.length, entry.main);
+    this.#batch.add(entry);
+  }
+
+  /** The same for a row. */
+  addRow(row: RowRecordReader): void {
+    this.#prepare(row.keyEnd - row.keyAt, row.main);
+    this.#batch.addRow(row);
+  }
+
+  /** Begins a new part if the next entry does not belong to this one. */
+  #prepare(keyBytes: number, main: number): void {
+    if (!this.#batch.isEmpty && (main < this.#lastMain || !this.#batch.hasSpace(keyBytes))) this.#endPart();
+    this.#lastMain = main;
+  }
+
+  /**
+   * Passes all entries on, in the order of keys, and the newest version of each key first: `take` gets
+   * a run that is at the entry. The sort is empty afterwards. @throws StoreCorruptError if a temporary file
+   * cannot be read
+   */
+  each(take: (entry: SortedEntryRun, isSameKey: boolean) => void): void {
+    try {
+      if (!this.#batch.isEmpty) {
+        this.#batch.sort();
+        this.#runs.push(this.#batch);
+      }
+      this.#merge(take);
+    } finally {
+      this.close();
+    }
+  }
+
+  /**
+   * Writes all entries to temporary files, which then belong to the caller. @throws DiskError if the
+   * disk has refused one; the others are then removed
+   */
+  toFiles(): readonly SortedRunFile[] {
+    if (!this.#batch.isEmpty) this.#endPart();
+    if (this.#spillError !== undefined) {
+      this.close();
+      throw this.#spillError;
+    }
+    const files = this.#runs.filter((run) => run instanceof FileRun);
+    this.#runs.length = 0;
+    return files.map((run) => run.handOver());
+  }
+
+  /** Adds the entries in files that another sort has written. The files are removed in the end. */
+  addFiles(files: readonly SortedRunFile[]): void {
+    for (const file of files) this.#runs.push(new FileRun(this.#options.disk, file));
+  }
+
+  /** Frees memory and temporary files. */
+  close(): void {
+    for (const run of this.#runs) run.close();
+    this.#runs.length = 0;
+    this.#batch = new IndexEntryBatch(this.#batchBytes);
+  }
+
+  /** Writes the sorted batch to a file. If the disk refuses that, it stays in memory. */
+  #endPart(): void {
+    const batch = this.#batch;
+    batch.sort();
+    try {
+      this.#runs.push(new FileRun(this.#options.disk, writeSorted(this.#options, this.#runs.length, batch)));
+      batch.clear();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.#spillError = error;
+      batch.sort();
+      this.#runs.push(batch);
+      this.#batch = new IndexEntryBatch(this.#batchBytes);
+    }
+  }
+
+  #merge(take: (entry: SortedEntryRun, isSameKey: boolean) => void): void {
+    const runs = this.#runs.filter((run) => run.next());
+    const common = commonKeyPrefixBytes(runs);
+    const tournament = new Tournament(runs, common);
+    const former = new PreviousKey(common);
+    for (let run = tournament.first; run !== undefined; run = tournament.next()) take(run, former.isSameKey(run));
+  }
+}
+
+/** The key of the entry that was passed on last. */
+class PreviousKey {
+  readonly #common: number;
+  /** The entry up to the end of its key. */
+  #entry = allocateEntryBuffer(256);
+  #isEmpty = true;
+
+  /** @param common  number of bytes that are the same in all keys */
+  constructor(common: number) {
+    this.#common = common;
+  }
+
+  /** Whether the run is at the same key. Remembers it for the next call. */
+  isSameKey(run: SortedEntryRun): boolean {
+    const { at } = run;
+    if (!this.#isEmpty && compareEntryKeys(this.#entry, 0, run, at, this.#common) === 0) return true;
+    const size = entryKeyOffset + run.view.getUint32(at, true);
+    if (this.#entry.bytes.length < size) this.#entry = allocateEntryBuffer(size * 2);
+    copyEntryBytes(run, at, this.#entry, 0, size);
+    this.#isEmpty = false;
+    return false;
+  }
+}
+
+/** Finds the run with the first entry, with one comparison for each doubling of their number. */
+class Tournament {
+  readonly #runs: readonly SortedEntryRun[];
+  readonly #common: number;
+  /** The current key of each run (see `entryKeySortPrefix`); Infinity at its end. */
+  readonly #starts: Float64Array;
+  /** A binary tree of the runs' numbers, with its root at 1. Each node has the earlier one of its children. */
+  readonly #tree: Int32Array;
+
+  /** @param runs  each at its first entry. @param common  number of bytes that are the same in all keys */
+  constructor(runs: readonly SortedEntryRun[], common: number) {
+    this.#runs = runs;
+    this.#common = common;
+    this.#starts = Float64Array.from(runs, (run) => entryKeySortPrefix(run, common));
+    this.#tree = Int32Array.from({ length: 2 * runs.length }, (_, node) => node - runs.length);
+    for (let node = runs.length - 1; node > 0; node--) this.#play(node);
+  }
+
+  /** Undefined when all runs are at their end. */
+  get first(): SortedEntryRun | undefined {
+    const number = this.#tree[1] ?? 0;
+    return this.#starts[number] === Infinity ? undefined : this.#runs[number];
+  }
+
+  /** Moves the first run to its next entry. @returns the run that is first then */
+  next(): SortedEntryRun | undefined {
+    const number = this.#tree[1] as number;
+    const run = this.#runs[number] as SortedEntryRun;
+    this.#starts[number] = run.next() ? entryKeySortPrefix(run, this.#common) : Infinity;
+    for (let node = (number + this.#runs.length) >>> 1; node > 0; node >>>= 1) this.#play(node);
+    return this.first;
+  }
+
+  #play(node: number): void {
+    const a = this.#tree[2 * node] as number;
+    const b = this.#tree[2 * node + 1] as number;
+    this.#tree[node] = this.#isBefore(a, b) ? a : b;
+  }
+
+  #isBefore(a: number, b: number): boolean {
+    const aStart = this.#starts[a] as number;
+    const bStart = this.#starts[b] as number;
+    if (aStart !== bStart || aStart === Infinity) return aStart < bStart;
+    const x = this.#runs[a] as SortedEntryRun;
+    const y = this.#runs[b] as SortedEntryRun;
+    const compared =
+      compareEntryKeys(x, x.at, y, y.at, this.#common) ||
+      entryMainRevision(y.view, y.at) - entryMainRevision(x.view, x.at) ||
+      entrySubRevision(y.view, y.at) - entrySubRevision(x.view, x.at);
+    return compared < 0;
+  }
+}
+
+interface Block {
+  readonly offset: number;
+  readonly bytes: number;
+  readonly crc: number;
+}
+
+/** @throws DiskError */
+function writeSorted({ disk, dir, prefix = 'index-sort' }: IndexSorterOptions, number: number, batch: IndexEntryBatch): SortedRunFile {
+  const path = `${dir}/${prefix}-${number}.tmp`;
+  const file = disk.open(path, { write: true, create: true, truncate: true });
+  const blocks: Block[] = [];
+  try {
+    let offset = 0;
+    let out = allocateEntryBuffer(blockBytes);
+    let used = 0;
+    const end = (): void => {
+      const bytes = out.bytes.subarray(0, used);
+      file.write(bytes, offset);
+      blocks.push({ offset, bytes: used, crc: crc32(bytes) });
+      offset += used;
+      used = 0;
+    };
+    while (batch.next()) {
+      const { view, at } = batch;
+      const size = indexEntryBytes(view, at);
+      if (used > 0 && used + size > out.bytes.length) end();
+      if (size > out.bytes.length) out = allocateEntryBuffer(size);
+      copyEntryBytes(batch, at, out, used, size);
+      used += size;
+    }
+    end();
+  } catch (error) {
+    file.close();
+    tryUnlink(disk, path);
+    throw error;
+  }
+  file.close();
+  return { path, blocks, commonBytes: batch.commonBytes };
+}
+
+/** A sorted part in a temporary file. */
+class FileRun implements SortedEntryRun {
+  readonly sorted: SortedRunFile;
+  readonly #disk: Disk;
+  readonly #file: DiskFile;
+  #block = 0;
+  #buffer = Buffer.alloc(0);
+  bytes = this.#buffer;
+  view = toDataView(this.bytes);
+  at = 0;
+  #next = 0;
+
+  constructor(disk: Disk, sorted: SortedRunFile) {
+    this.#disk = disk;
+    this.sorted = sorted;
+    this.#file = disk.open(sorted.path, { write: false });
+  }
+
+  get commonBytes(): number {
+    return this.sorted.commonBytes;
+  }
+
+  next(): boolean {
+    if (this.#next === this.bytes.length) {
+      const block = this.sorted.blocks[this.#block++];
+      if (block === undefined) return false;
+      this.#read(block);
+    }
+    this.at = this.#next;
+    this.#next += indexEntryBytes(this.view, this.at);
+    return true;
+  }
+
+  #read({ offset, bytes, crc }: Block): void {
+    if (this.#buffer.length < bytes) this.#buffer = Buffer.allocUnsafeSlow(Math.max(bytes, blockBytes));
+    const b = this.#buffer.subarray(0, bytes);
+    const { path } = this.#file;
+    if (this.#file.read(b, offset) !== bytes || crc32(b) !== crc)
+      throw new StoreCorruptError({ path, offset, what: 'a temporary file of the index was not read as it was written; start again' });
+    this.bytes = b;
+    this.view = toDataView(b);
+    this.#next = 0;
+  }
+
+  /** Closes the file without removing it. */
+  handOver(): SortedRunFile {
+    this.#file.close();
+    return this.sorted;
+  }
+
+  close(): void {
+    this.#file.close();
+    tryUnlink(this.#disk, this.#file.path);
+  }
+}

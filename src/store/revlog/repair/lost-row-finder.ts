@@ -1,0 +1,111 @@
+/**
+ * Finds out which rows were in a damaged place of the log when its bytes no longer show it, for
+ * example because a bad sector reads as zeros. The index contains the position of each row, but is
+ * sorted by key. So it is read completely, in slices.
+ */
+import type { Clock } from '../../../base/clock.ts';
+import { StoreCorruptError } from '../../backend.ts';
+import { firstKeyIndexPosition, type IndexVersionWithKey, type KeyIndex } from '../../index/key-index.ts';
+import type { LogSegmentFile } from '../log-file.ts';
+import type { SegmentStore } from '../log-store.ts';
+
+/**
+ * Longest time that a slice holds the event loop, ms, and the versions between two looks at the
+ * clock.
+ */
+const sliceMs = 1;
+const versionsPerClockCheck = 500;
+/** Searched stretches that are remembered. */
+const searchedRangesMax = 1000;
+
+export interface LostRowFinderOptions {
+  readonly clock: Clock;
+  readonly log: SegmentStore;
+  readonly index: Pick<KeyIndex, 'versionsOf' | 'find'>;
+  readonly isDisposed: () => boolean;
+}
+
+export class LostRowFinder {
+  readonly #options: LostRowFinderOptions;
+  /** The rows between two entries of a file's directory. */
+  readonly #searchedRanges = new Map<string, readonly IndexVersionWithKey[]>();
+  #isBusy = false;
+
+  constructor(options: LostRowFinderOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the rows in and near a damaged place that cannot be read, but are needed. If there are
+   * none, scans skip the place. @returns undefined if this is not known yet: read again soon, and
+   * call this again if needed. @throws StoreCorruptError when the file's directory is lost as well
+   */
+  near({ path, offset, size = 0 }: StoreCorruptError): readonly StoreCorruptError[] | undefined {
+    const { log } = this.#options;
+    const file = log.files.find((f) => f.path === path);
+    // The file was rewritten, so the next read uses the new one.
+    if (file === undefined) return undefined;
+    const directory = log.directoryOf(file);
+    const behind = directory.behind(offset);
+    const isLast = behind === directory.count;
+    // Rows may still be added behind the last entry.
+    const stretch = `${path}:${behind}:${isLast ? file.rows : ''}`;
+    const rows = this.#searchedRanges.get(stretch);
+    if (rows === undefined) {
+      this.#search(stretch, { from: behind === 0 ? 0 : directory.main(behind - 1), to: isLast ? Infinity : directory.main(behind) });
+      return undefined;
+    }
+    const lost = rows.flatMap((row) => this.#checkRow(row) ?? []);
+    if (lost.length > 0) return lost;
+    // A sector can fail once and be readable afterwards. The scan that met it has missed its rows.
+    if (rows.some((row) => this.#isWithin(row, file, offset, offset + size))) return undefined;
+    log.rowless.add(file, offset, offset + size);
+    return lost;
+  }
+
+  /** Whether a row that is needed overlaps the bytes [from, to) of a file, or may do so. */
+  #isWithin({ key, version }: IndexVersionWithKey, file: LogSegmentFile, from: number, to: number): boolean {
+    const { log, index } = this.#options;
+    if (log.fileOf(version.segment) !== file || index.find(key, version) === undefined) return false;
+    try {
+      const offset = file.original ? version.position : log.findIn(file, version.main, version.sub)?.offset;
+      return offset === undefined || (offset < to && offset + version.size > from);
+    } catch (error) {
+      if (error instanceof StoreCorruptError) return true;
+      throw error;
+    }
+  }
+
+  #search(stretch: string, mains: { readonly from: number; readonly to: number }): void {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    const { clock, index, isDisposed } = this.#options;
+    const found: IndexVersionWithKey[] = [];
+    let place: typeof firstKeyIndexPosition | undefined = firstKeyIndexPosition;
+    const slice = (): void => {
+      if (isDisposed()) return;
+      const until = clock.mono() + sliceMs;
+      do {
+        place = index.versionsOf(mains, place ?? firstKeyIndexPosition, versionsPerClockCheck, found);
+      } while (place !== undefined && clock.mono() < until);
+      if (place !== undefined) return clock.defer(slice);
+      this.#isBusy = false;
+      if (this.#searchedRanges.size >= searchedRangesMax) this.#searchedRanges.clear();
+      this.#searchedRanges.set(stretch, found);
+    };
+    clock.defer(slice);
+  }
+
+  #checkRow({ key, version }: IndexVersionWithKey): StoreCorruptError | undefined {
+    const { log, index } = this.#options;
+    // A compaction may have removed this version since.
+    if (index.find(key, version) === undefined) return undefined;
+    try {
+      log.readRow(version.segment, version.position, version.size, version.main, version.sub);
+      return undefined;
+    } catch (error) {
+      if (error instanceof StoreCorruptError) return error;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,249 @@
+/** Recovers the readable parts of a damaged record, and finds the next intact one. */
+import { StoreCorruptError, type Revision } from '../../backend.ts';
+import {
+  commitRecordMagic,
+  decodeCommitRecord,
+  isRowRecordType,
+  recordHeaderBytes,
+  isRecordIntact,
+  revlogRecordType,
+  revlogRecordTypeMax,
+  revisionKeyBytes,
+  rowMainRevision,
+  rowRecordBytesMin,
+  rowSubRevision,
+  rowValueStart,
+} from '../format.ts';
+import { type LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { correctSingleByteError } from './single-byte-error.ts';
+
+/** Reads bytes [from, to) of a segment. */
+export type SegmentRangeReader = (from: number, to: number) => Buffer;
+
+/**
+ * Whether the record at `b[0]`, whose checksum is right, belongs to the log. A value may contain
+ * bytes that look like a record.
+ */
+export type LogRecordPredicate = (b: Buffer, offset: number) => boolean;
+
+/**
+ * Finds the next intact record after the damaged one at `damaged`; returns `end` if there is none.
+ * If the damaged record's length is right, it follows directly. Otherwise every byte is tried, up
+ * to the next row in the directory.
+ */
+export function findNextIntactRecord(read: SegmentRangeReader, directory: RowDirectory, damaged: number, end: number, isOwn: LogRecordPredicate = () => true): number {
+  const bound = directory.offsetAfter(damaged, end);
+  const head = damaged + recordHeaderBytes <= end ? read(damaged, damaged + recordHeaderBytes).readUInt32LE(4) : 0;
+  const next = damaged + head;
+  if (head >= recordHeaderBytes && next <= bound && (next === end || looksLikeRow(read, next, end) || isIntactAt(read, next, end)))
+    return damaged + inferCorruptRecordLength(read(damaged, next));
+  const b = read(damaged, bound);
+  for (let at = 1; at + recordHeaderBytes <= b.length; at++) {
+    if (!mayStartRecord(b, at, end - damaged)) continue;
+    // If the checksum proves the length, any record may follow.
+    if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return damaged + at;
+    // A value full of small numbers passes `mayStartRecord` at many positions, and each checksum is long.
+    const isLikely = isRowRecordType(b[at + 8] as number) ? b[at + recordHeaderBytes + 8] === 0x5f : looksLikeCommitRecord(b, at);
+    if (isLikely && isIntactAt(read, damaged + at, end, isOwn)) return damaged + at;
+  }
+  return bound;
+}
+
+function differInOneByte(a: number, b: number): boolean {
+  return [0, 8, 16, 24].some((shift) => ((a ^ b) & ~(0xff << shift)) === 0);
+}
+
+/**
+ * Length of the damaged record that seems to fill `place`. A wrong byte in its length can lead to
+ * the start of a later record, often so if rows have equal sizes. The checksum then fits a shorter one.
+ */
+export function inferCorruptRecordLength(place: Buffer): number {
+  for (let unit = 1; unit <= place.length; unit *= 256) {
+    const lowest = place.length - (Math.floor(place.length / unit) % 256) * unit;
+    for (let length = lowest; length < place.length; length += unit)
+      if (length + recordHeaderBytes <= place.length && mayStartRecord(place, length, place.length) && isSingleCorruptRecord(place.subarray(0, length)))
+        return length;
+  }
+  return place.length;
+}
+
+/**
+ * Finds the record at which a replay continues after a damaged one. That is the next record or, if
+ * the length is damaged, too, the next row with a plausible revision or the next commit that
+ * contains its own position.
+ */
+export function findReplayResumeOffset(f: LogSegmentFile, damaged: number, end: number, mains: { readonly from: number; readonly to: number }): number {
+  const read = (from: number, to: number): Buffer => {
+    const b = Buffer.alloc(to - from);
+    f.read(b, from);
+    return b;
+  };
+  return findNextIntactRecord(read, loadRowDirectory(f), damaged, end, (b, offset) => {
+    if (b[8] === revlogRecordType.commit) return decodeCommitRecord(b, 0)?.at.offset === offset;
+    return isRowRecordType(b[8] as number) && b.length >= rowRecordBytesMin && rowMainRevision(b, 0) >= mains.from && rowMainRevision(b, 0) <= mains.to;
+  });
+}
+
+/**
+ * Identifies the row of a damaged record. Its revision must be between those of its neighbours;
+ * otherwise it is ignored.
+ */
+export function identifyRowByNeighbors(
+  f: LogSegmentFile,
+  b: Buffer,
+  at: number,
+  place: { readonly before: Revision; readonly next: number; readonly end: number; readonly mainMax: number },
+): { readonly revision: Revision; readonly key: Uint8Array } | undefined {
+  const { before, next, end, mainMax } = place;
+  const { revision, key } = identifyCorruptRow(b, at, { from: before.main, to: mainMax });
+  if (revision === undefined || key === undefined || compareRevisions(before, revision) >= 0) return undefined;
+  const head = Buffer.alloc(recordHeaderBytes + revisionKeyBytes);
+  if (next + head.length > end || f.read(head, next) < head.length || !isRowRecordType(head[8] as number)) return { revision, key };
+  return compareRevisions(revision, { main: rowMainRevision(head, 0), sub: rowSubRevision(head, 0) }) < 0 ? { revision, key } : undefined;
+}
+
+function compareRevisions(a: Revision, b: Revision): number {
+  return a.main - b.main || a.sub - b.sub;
+}
+
+/**
+ * The directory from memory or the footer. Rebuilding it from the file would stop at the damage.
+ */
+function loadRowDirectory(f: LogSegmentFile): RowDirectory {
+  try {
+    return f.directory();
+  } catch (error) {
+    if (!(error instanceof StoreCorruptError)) throw error;
+    return new RowDirectory();
+  }
+}
+
+/** Whether the record at `offset` looks like a row, intact or damaged. */
+function looksLikeRow(read: SegmentRangeReader, offset: number, end: number): boolean {
+  if (offset + recordHeaderBytes + revisionKeyBytes > end) return false;
+  const b = read(offset, offset + recordHeaderBytes + revisionKeyBytes);
+  return isRowRecordType(b[8] as number) && b[recordHeaderBytes + 8] === 0x5f && mayStartRecord(b, 0, end - offset);
+}
+
+/**
+ * Whether a damaged place contains a single record: its length fits, or is the only thing that is
+ * wrong.
+ */
+export function isSingleCorruptRecord(place: Buffer): boolean {
+  if (place.length < recordHeaderBytes) return false;
+  if (place.readUInt32LE(4) === place.length) return true;
+  const b = Buffer.from(place);
+  b.writeUInt32LE(b.length, 4);
+  return isRecordIntact(b, 0, b.length);
+}
+
+/**
+ * Length of the row with which a damaged place begins. A bad sector usually begins within one row,
+ * and takes further records with it.
+ */
+export function firstCorruptRowBytes(place: Buffer): number {
+  const length = place.length < recordHeaderBytes ? 0 : place.readUInt32LE(4);
+  return length >= rowRecordBytesMin && length < place.length && !isSingleCorruptRecord(place) ? length : place.length;
+}
+
+/**
+ * Whether the record at `offset`, where a search for a row met damage, is that row. It may also be
+ * another one in the same bad sector.
+ */
+export function corruptRecordMatchesRow(read: SegmentRangeReader, offset: number, end: number, row: Revision & { readonly size: number }): boolean {
+  const next = offset + row.size;
+  if (next > end) return false;
+  const record = read(offset, next);
+  const { revision } = identifyCorruptRow(record, 0, { from: row.main, to: row.main });
+  if (revision?.sub === row.sub) return true;
+  // Otherwise it must be the only record between the row's neighbours.
+  if (record.readUInt32LE(4) !== row.size || isRecordIntact(record, 0, row.size)) return false;
+  const isLater: LogRecordPredicate = (b) => !isRowRecordType(b[8] as number) || compareRevisions({ main: rowMainRevision(b, 0), sub: rowSubRevision(b, 0) }, row) > 0;
+  return next === end || isIntactAt(read, next, end, isLater);
+}
+
+/** Whether a damaged record looks like a commit. One byte may be wrong. */
+export function looksLikeCommitRecord(b: Buffer, at: number): boolean {
+  const magic = b.subarray(at + recordHeaderBytes, at + recordHeaderBytes + commitRecordMagic.length);
+  return magic.length === commitRecordMagic.length && commitRecordMagic.filter((byte, i) => byte !== magic[i]).length <= 1;
+}
+
+/** A fast check that excludes nearly every position. */
+function mayStartRecord(b: Buffer, at: number, bytes: number): boolean {
+  const type = b[at + 8] as number;
+  if (type === 0 || type > revlogRecordTypeMax || b[at + 10] !== 0 || b[at + 11] !== 0) return false;
+  const length = b.readUInt32LE(at + 4);
+  return length >= recordHeaderBytes && at + length <= bytes;
+}
+
+function isIntactAt(read: SegmentRangeReader, offset: number, end: number, isOwn?: LogRecordPredicate): boolean {
+  if (offset + recordHeaderBytes > end) return false;
+  const length = read(offset, offset + recordHeaderBytes).readUInt32LE(4);
+  if (length < recordHeaderBytes || offset + length > end) return false;
+  const b = read(offset, offset + length);
+  return isRecordIntact(b, 0, length) && isOwn?.(b, offset) !== false;
+}
+
+/**
+ * Offset of the complete row with this revision in a buffer, whatever precedes it; −1 if it does
+ * not exist.
+ */
+export function findIntactRow(b: Buffer, main: number, sub: number): number {
+  const revision = Buffer.alloc(revisionKeyBytes, '_');
+  revision.writeBigUInt64BE(BigInt(main), 0);
+  revision.writeBigUInt64BE(BigInt(sub), 9);
+  for (let found = b.indexOf(revision); found >= 0; found = b.indexOf(revision, found + 1)) {
+    const at = found - recordHeaderBytes;
+    if (at >= 0 && isRowRecordType(b[at + 8] as number) && isRecordIntact(b, at, b.length)) return at;
+  }
+  return -1;
+}
+
+/**
+ * Offset of the first damaged record after the last intact row before a revision; −1 if there is
+ * none. The lengths of the records before `end` must lead there.
+ */
+export function findCorruptionAtRevision(b: Buffer, end: number, revision: Revision): number {
+  let damaged = -1;
+  for (let at = 0; at < end; at += b.readUInt32LE(at + 4)) {
+    if (!isRecordIntact(b, at, end)) damaged = damaged < 0 ? at : damaged;
+    else if (!isRowRecordType(b[at + 8] as number)) continue;
+    else if (compareRevisions({ main: rowMainRevision(b, at), sub: rowSubRevision(b, at) }, revision) < 0) damaged = -1;
+    else break;
+  }
+  return damaged;
+}
+
+/**
+ * Identifies the row of a damaged record from its own bytes. More than one of them may be wrong, so
+ * a revision outside `mains` is ignored.
+ */
+export function identifyCorruptRow(
+  block: Buffer,
+  start: number,
+  mains: { readonly from: number; readonly to: number },
+): { readonly revision: Revision | undefined; readonly key: Uint8Array | undefined } {
+  const unknown = { revision: undefined, key: undefined };
+  if (start + recordHeaderBytes + revisionKeyBytes > block.length) return unknown;
+  const record = block.subarray(start, start + block.readUInt32LE(start + 4));
+  const corrected = correctSingleByteError(record);
+  // The length may be what is wrong, and then the key can end behind it.
+  const b = corrected === record ? block.subarray(start) : corrected;
+  if (b.length < recordHeaderBytes + revisionKeyBytes || !isRowRecordType(b[8] as number) || b[recordHeaderBytes + 8] !== 0x5f) return unknown;
+  const main = rowMainRevision(b, 0);
+  if (main < mains.from || main > mains.to) return unknown;
+  return { revision: { main, sub: rowSubRevision(b, 0) }, key: parseRowKey(b, rowValueStart(b, 0)) };
+}
+
+/** The first field of `mvccpb.KeyValue` bytes. */
+function parseRowKey(b: Buffer, start: number): Uint8Array | undefined {
+  if (b[start] !== 0x0a) return undefined;
+  let length = 0;
+  let at = start + 1;
+  for (let shift = 0; shift < 28; shift += 7) {
+    const byte = b[at++] ?? 0;
+    length += (byte & 127) * 2 ** shift;
+    if (byte < 128) break;
+  }
+  return length === 0 || at + length > b.length ? undefined : Uint8Array.from(b.subarray(at, at + length));
+}

@@ -1,0 +1,38 @@
+/**
+ * Finds the one wrong byte of a record by its checksum. The result only tells which row the record
+ * was: more damage can look like one wrong byte (once in 16 million for each byte of the record),
+ * so a corrected value is never served.
+ */
+import { crc32c } from '../../../base/crc32c.ts';
+
+/** CRC-32C, with its bits reversed. */
+const polynomial = 0x82f63b78;
+const lengthAt = 4;
+const typeAt = 8;
+
+/** Undoes the step of the checksum over one byte, by the highest byte of its state. */
+const reverseCrcTable = Int32Array.from({ length: 256 }, (_, byte) => {
+  let state = byte << 24;
+  for (let bit = 0; bit < 8; bit++) state = state < 0 ? ((state ^ polynomial) << 1) | 1 : state << 1;
+  return state;
+});
+
+/**
+ * @param record  exactly the bytes of one record, whose length field may be wrong
+ * @returns a corrected copy if one byte explains the wrong checksum; otherwise `record` itself
+ */
+export function correctSingleByteError(record: Buffer): Buffer {
+  if (record.length <= typeAt || record.readUInt32LE(lengthAt) !== record.length) return record;
+  // The checksum is linear: the difference is that of the wrong bits alone, followed by zeros.
+  let difference = crc32c(0, record, lengthAt) ^ record.readUInt32LE(0);
+  let wrong: { readonly at: number; readonly bits: number } | undefined;
+  for (let at = record.length - 1; at >= typeAt && difference !== 0; at--) {
+    difference = (difference << 8) ^ (reverseCrcTable[difference >>> 24] as number);
+    // The first byte wins, since a long value may have one that fits by chance.
+    if (difference >>> 8 === 0) wrong = { at, bits: difference };
+  }
+  if (wrong === undefined) return record;
+  const copy = Buffer.from(record);
+  copy[wrong.at] = (copy[wrong.at] as number) ^ wrong.bits;
+  return copy;
+}

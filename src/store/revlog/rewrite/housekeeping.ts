@@ -1,0 +1,93 @@
+/**
+ * Background work on the disk: rewrites, checkpoints, new segments, removals. When the disk refuses
+ * it, the failure is logged and the work is tried again later, since no data depends on it. Only a
+ * failed commit stops the member.
+ */
+import type { Timer } from '../../../base/clock.ts';
+import type { DiskError, DiskThread } from '../../../base/disk.ts';
+import type { LogSegmentFile } from '../log-file.ts';
+import type { StoreComponents } from '../store-components.ts';
+
+/** Pause after a failure, before the next attempt. */
+const pauseMs = 30 * 1000;
+/** Interval between two log lines about the same failure. */
+const logIntervalMs = 10 * 60 * 1000;
+
+export class DiskHousekeeping {
+  readonly #parts: StoreComponents;
+  #thread: DiskThread | undefined;
+  #pause: Timer | undefined;
+  /** Time of the last log line about each failure. */
+  readonly #loggedAtMs = new Map<string, number>();
+  /** Files that the disk refused to remove. */
+  readonly #unremoved: string[] = [];
+
+  constructor(parts: StoreComponents) {
+    this.#parts = parts;
+  }
+
+  /** A separate disk thread, so that commits do not have to wait. */
+  get thread(): DiskThread {
+    return (this.#thread ??= this.#parts.disk.thread('revlog-bulk'));
+  }
+
+  /** Number of pending jobs. */
+  get pending(): number {
+    return this.#thread?.pending ?? 0;
+  }
+
+  get isBackingOff(): boolean {
+    return this.#pause !== undefined;
+  }
+
+  rest(what: string, error: DiskError): void {
+    const { clock, options, failure, isDisposed, fail } = this.#parts;
+    if (failure !== undefined || isDisposed) return;
+    if (error.op === 'thread') return fail(error);
+    const now = clock.mono();
+    if (now - (this.#loggedAtMs.get(what) ?? -Infinity) >= logIntervalMs) {
+      this.#loggedAtMs.set(what, now);
+      options.log.warn(what, { path: error.path, op: error.op, code: error.code, 'retry-every': `${pauseMs / 1000}s` });
+    }
+    this.#pause ??= clock.after(pauseMs, () => {
+      this.#pause = undefined;
+      for (const path of this.#unremoved.splice(0)) this.remove(path);
+      this.#parts.rewrites.maybeBegin();
+    });
+  }
+
+  /**
+   * Removes a file in the background, unless the store is closed by then, since the name may then
+   * belong to the next store. The next start removes leftovers.
+   */
+  remove(path: string): void {
+    if (this.#parts.isDisposed) return;
+    this.thread.submit(
+      [
+        { kind: 'unlink', path },
+        { kind: 'syncDir', path: this.#parts.dir },
+      ],
+      (error) => {
+        if (error === undefined || error.code === 'ENOENT') return;
+        this.#unremoved.push(path);
+        this.rest('a log segment that was replaced is still there', error);
+      },
+    );
+  }
+
+  /** Removes a replaced segment that no reader uses any more. */
+  removeFile({ file, path }: LogSegmentFile): void {
+    // Close the file here, so that the removal on the thread frees its blocks, which takes
+    // milliseconds.
+    file.close();
+    this.remove(path);
+  }
+
+  cancel(): void {
+    this.#pause?.cancel();
+  }
+
+  close(): void {
+    this.#thread?.close();
+  }
+}

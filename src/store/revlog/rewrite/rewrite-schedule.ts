@@ -1,0 +1,162 @@
+/**
+ * Decides which segments are rewritten without their dead rows: some of them in the background, and
+ * all for a defragmentation.
+ */
+import { DiskError } from '../../../base/disk.ts';
+import { invariant } from '../../../base/invariant.ts';
+import { StoreCorruptError } from '../../backend.ts';
+import { IndexRebuildNeededError } from '../../index/page-format.ts';
+import type { LogSegmentFile } from '../log-file.ts';
+import { SnapshotExpiredError } from '../recovery/log-scan.ts';
+import { rewriteDeadShareThreshold, chooseNextRewrite, planRewriteGroups } from './rewrite-groups.ts';
+import { rewriteSegments } from './rewrite.ts';
+import type { StoreComponents } from '../store-components.ts';
+
+/**
+ * If readers still use replaced segments of more than this size, no further segment is replaced
+ * until they have finished.
+ */
+const pinnedBytesMax = 1024 * 1024 * 1024;
+/**
+ * A scan or view that was idle for this long is closed, so that a forgotten reader does not occupy
+ * disk space forever.
+ */
+const heldMsMaxDefault = 60 * 60 * 1000;
+
+/** In the background, only segments are rewritten that are worth it. */
+type RewriteReason = 'background' | 'defragmentation';
+
+export class SegmentRewriteScheduler {
+  readonly #parts: StoreComponents;
+  #session: Promise<void> | undefined;
+  /** Whether a segment is being rewritten, in the background or for a defragmentation. */
+  #isWriting = false;
+  /** True during a defragmentation, so that no background rewrite begins. */
+  isHeld = false;
+
+  constructor(parts: StoreComponents) {
+    this.#parts = parts;
+  }
+
+  get isInProgress(): boolean {
+    return this.#session !== undefined || this.#isWriting;
+  }
+
+  /** Resolves when the current background rewrites have ended, with or without success. */
+  get ended(): Promise<void> | undefined {
+    return this.#session?.catch(() => undefined);
+  }
+
+  get #isOver(): boolean {
+    return this.#parts.isDisposed || this.#parts.isRetired || this.#parts.failure !== undefined;
+  }
+
+  /** Begins background rewrites if any segment is worth it. */
+  maybeBegin(): void {
+    if (this.isInProgress || this.isHeld || this.#parts.isClosed || this.#parts.failure !== undefined) return;
+    this.#expireSnapshots();
+    if (this.#isOver || this.#parts.housekeeping.isBackingOff) return;
+    const groups = this.#groups('background', Infinity);
+    if (groups.length === 0) return;
+    try {
+      // Check the free space before the rewrite's checkpoint, which also takes space.
+      this.#next(groups);
+    } catch (error) {
+      this.#failed(error);
+      return;
+    }
+    this.#session = this.#rewriteAll('background')
+      .catch((error: unknown) => this.#failed(error))
+      .finally(() => {
+        this.#session = undefined;
+      });
+  }
+
+  #failed(error: unknown): void {
+    const { housekeeping, options, dead, dir, clock } = this.#parts;
+    const report = options.log;
+    if (this.#isOver || error instanceof IndexRebuildNeededError) return;
+    if (error instanceof DiskError) housekeeping.rest('segments of the log are not rewritten for now', error);
+    else if (error instanceof StoreCorruptError) {
+      report.error('a log segment cannot be rewritten', { path: error.path, offset: error.offset, error: error.message });
+      dead.markCorrupt(error);
+    } else if (error instanceof SnapshotExpiredError) {
+      report.warn('a rewrite was given up', { path: dir, error: error.message });
+    } else
+      clock.defer(() => {
+        throw error;
+      });
+  }
+
+  /**
+   * Groups of neighbouring files that should be rewritten together. They are before segment
+   * `before` and before the newest image, and not in `done`.
+   */
+  #groups(reason: RewriteReason, before: number, done?: ReadonlySet<LogSegmentFile>): LogSegmentFile[][] {
+    const { log, state, dead, options } = this.#parts;
+    const { segmentBytes } = options;
+    const isExcluded = (f: LogSegmentFile): boolean => dead.isDamaged(f) || done?.has(f) === true;
+    const share = reason === 'background' ? rewriteDeadShareThreshold(log.files, segmentBytes, isExcluded) : 0;
+    return planRewriteGroups(log.files, { segmentBytes, share, before: Math.min(before, state.imageDurable) }, isExcluded);
+  }
+
+  /** @throws DiskError if the disk has no space for any of them */
+  #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
+    const { disk, dir, options } = this.#parts;
+    const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));
+    if (files === undefined) throw new DiskError({ code: 'ENOSPC', op: `find ${needed} bytes for a rewrite in`, path: dir });
+    return files;
+  }
+
+  async #rewriteAll(reason: RewriteReason): Promise<void> {
+    const { log, checkpoints } = this.#parts;
+    if (this.#isOver || log.retiredBytes > pinnedBytesMax) return;
+    const { snapshot, end } = await checkpoints.next(true);
+    invariant(snapshot !== undefined, 'the checkpoint took a snapshot');
+    this.#isWriting = true;
+    try {
+      const done = new Set<LogSegmentFile>();
+      for (;;) {
+        if (this.#isOver || log.retiredBytes > pinnedBytesMax) return;
+        const groups = this.#groups(reason, end.segment, done);
+        if (groups.length === 0) return;
+        const files = this.#next(groups);
+        done.add(await rewriteSegments(this.#parts, { files, snapshot, deadAsOf: end }));
+      }
+    } finally {
+      this.#isWriting = false;
+      snapshot.release();
+      log.killsSince = undefined;
+    }
+  }
+
+  /** Rewrites every finished segment that has dead rows. One that was known to be damaged, and still is, is skipped. */
+  async rewriteEverything(): Promise<void> {
+    const damaged = this.#parts.dead.clearCorruptMarks();
+    while (this.#groups('defragmentation', Infinity).length > 0) {
+      try {
+        return await this.#rewriteAll('defragmentation');
+      } catch (error) {
+        this.#failed(error);
+        if (!(error instanceof StoreCorruptError && damaged.delete(error.path))) throw error;
+      }
+    }
+  }
+
+  /**
+   * Closes snapshots that are not being read. Their age does not matter, since a backup over a slow
+   * connection may take hours.
+   */
+  #expireSnapshots(): void {
+    const { log, clock, options } = this.#parts;
+    const { heldMsMax = heldMsMaxDefault } = options;
+    if (log.snapshots.size === 0) return;
+    const now = clock.mono();
+    for (const s of [...log.snapshots]) {
+      if (s.wasRead) {
+        s.wasRead = false;
+        s.idleSince = now;
+      } else if (now - s.idleSince > heldMsMax) s.expire('nothing was read from the scan for too long');
+    }
+  }
+}

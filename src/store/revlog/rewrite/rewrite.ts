@@ -1,0 +1,366 @@
+/**
+ * A rewrite: one or more neighbouring segments become one file, without the rows that were dead at
+ * a checkpoint of the index.
+ *
+ * The order of steps, and what a crash leaves:
+ *   1. The index checkpoint that knows the dead rows is durable. So no replay meets the kill record
+ *      of a row that no longer exists.
+ *   2. Live rows are copied to a temporary file, which the next start removes.
+ *   3. From here to the end of step 5, no checkpoint begins. So whatever dies meanwhile is replayed
+ *      after any checkpoint that does not know the new file.
+ *   4. A commit makes the kills since step 1 durable. Only then may the footer contain them.
+ *   5. The footer with these rows is written; then sync, rename, sync of the directory. Now the new
+ *      file counts.
+ *   6. The old files are removed when their last reader has finished. Until then they are
+ *      leftovers.
+ */
+import { failpoint } from '../../../base/failpoint.ts';
+import type { DiskOp } from '../../../base/disk.ts';
+import { StoreCorruptError } from '../../backend.ts';
+import { syncEveryBytes } from '../../files.ts';
+import {
+  type LogPosition,
+  forEachKilledRevision,
+  encodeSegmentHeader,
+  encodeKillRecord,
+  isRowRecordType,
+  killEntryBytes,
+  recordHeaderBytes,
+  isRecordIntact,
+  revlogRecordType,
+  rowMainRevision,
+  rowRecordBytesMin,
+  rowSubRevision,
+  formatSegmentName,
+  writeKillEntry,
+} from '../format.ts';
+import { LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
+import { isSingleCorruptRecord, findNextIntactRecord } from '../repair/salvage.ts';
+import type { StoreComponents } from '../store-components.ts';
+
+/** Bytes read and copied in one slice: less than 1 ms with checksums. */
+const sliceBytes = 256 * 1024;
+/** Number of killed versions that are looked up in the new file in one slice: about 1 ms. */
+const sliceKills = 250;
+/** Maximum number of bytes that wait to be written. */
+const inFlightBytesMax = 4 * 1024 * 1024;
+
+export interface SegmentRewriteJob {
+  /** Neighbouring files, ascending. */
+  readonly files: readonly LogSegmentFile[];
+  /** The snapshot that was taken at the checkpoint; it knows which rows were dead then. */
+  readonly snapshot: LogSnapshot;
+  readonly deadAsOf: LogPosition;
+}
+
+/**
+ * Runs one rewrite. A failure leaves the store unchanged, and removes the new file. @throws
+ * DiskError, CorruptError, SnapshotExpiredError
+ */
+export function rewriteSegments(parts: StoreComponents, job: SegmentRewriteJob): Promise<LogSegmentFile> {
+  return new Promise((resolve, reject) => new SegmentRewrite(parts, job, resolve, reject));
+}
+
+class SegmentRewrite {
+  readonly #parts: StoreComponents;
+  readonly #job: SegmentRewriteJob;
+  readonly #resolve: (file: LogSegmentFile) => void;
+  readonly #reject: (error: unknown) => void;
+  readonly #out: LogSegmentFile;
+  readonly #finalName: string;
+  readonly #in = Buffer.allocUnsafeSlow(sliceBytes);
+  /** Unused output buffers. Their memory is shared with the disk thread, so no copy is needed. */
+  readonly #free: Buffer[] = [];
+  #source = 0;
+  #offset = 0;
+  /** Rows of the current file so far, dead or not, and the first damaged one among them. */
+  #rows = 0;
+  #corruptAt: number | undefined;
+  #inFlight = 0;
+  #unsyncedBytes = 0;
+  #scheduled = false;
+  #ended = false;
+  /** Number of killed versions that are already marked in the new file. */
+  #marked = 0;
+  readonly #marks: { readonly offset: number; readonly size: number }[] = [];
+
+  constructor(parts: StoreComponents, job: SegmentRewriteJob, resolve: (file: LogSegmentFile) => void, reject: (error: unknown) => void) {
+    this.#parts = parts;
+    this.#job = job;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    const { dir, disk } = parts;
+    const { files, deadAsOf } = job;
+    const first = files[0] as LogSegmentFile;
+    const last = files[files.length - 1] as LogSegmentFile;
+    const generation = files.reduce((g, f) => Math.max(g, f.header.generation), 0) + 1;
+    const header = {
+      first: first.first,
+      last: last.last,
+      generation,
+      before: first.header.before,
+      commitsBefore: first.header.commitsBefore,
+      deadAsOf,
+    };
+    this.#finalName = `${dir}/${formatSegmentName(header.first, header.last, generation)}`;
+    const path = `${this.#finalName}.tmp`;
+    this.#out = new LogSegmentFile(path, disk.open(path, { write: true, create: true, truncate: true }), header);
+    this.#out.setDirectory(new RowDirectory());
+    const head = encodeSegmentHeader(header);
+    this.#write(head);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#scheduled || this.#ended || this.#inFlight >= inFlightBytesMax) return;
+    this.#scheduled = true;
+    this.#parts.clock.defer(() => {
+      this.#scheduled = false;
+      if (this.#ended) return;
+      try {
+        this.#slice();
+      } catch (error) {
+        this.#fail(error);
+      }
+    });
+  }
+
+  #slice(): void {
+    if (this.#job.snapshot.expired) throw new SnapshotExpiredError('the rewrite lost its snapshot');
+    const file = this.#job.files[this.#source];
+    if (file === undefined) {
+      if (this.#inFlight === 0) this.#finish();
+      return;
+    }
+    if (this.#offset >= file.end) {
+      // A damaged length may have hidden rows.
+      if (this.#corruptAt !== undefined && this.#rows !== file.rows) throw corruptRecordError(file, this.#corruptAt);
+      this.#source++;
+      this.#offset = this.#rows = 0;
+      this.#corruptAt = undefined;
+      this.#schedule();
+      return;
+    }
+    let b = this.#read(file, Math.min(sliceBytes, file.end - this.#offset));
+    const firstBytes = b.readUInt32LE(4);
+    if (firstBytes > b.length && this.#offset + firstBytes <= file.end) b = this.#read(file, firstBytes);
+    this.#copy(file, b);
+    this.#schedule();
+  }
+
+  #read(file: LogSegmentFile, bytes: number): Buffer {
+    const b = bytes <= sliceBytes ? this.#in.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
+    const n = file.read(b, this.#offset);
+    if (n !== bytes) throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment cut short' });
+    return b;
+  }
+
+  /**
+   * Copies the live rows of a block. A record that continues after the end of the block belongs to
+   * the next one.
+   */
+  #copy(file: LogSegmentFile, b: Buffer): void {
+    const out = (b.length <= sliceBytes ? this.#free.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(b.length, sliceBytes));
+    let used = 0;
+    let at = 0;
+    const start = this.#offset;
+    while (at + recordHeaderBytes <= b.length) {
+      const size = b.readUInt32LE(at + 4);
+      if (size >= recordHeaderBytes && at + size > b.length && start + at + size <= file.end && at > 0) break;
+      if (!isRecordIntact(b, at, b.length)) {
+        at = this.#skipCorrupt(file, start + at) - start;
+        continue;
+      }
+      const type = b[at + 8] as number;
+      if (isRowRecordType(type)) {
+        this.#rows++;
+        if (!this.#job.snapshot.isDeadRow(file, start + at, b, at)) {
+          b.copy(out, used, at, at + size);
+          this.#out.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), this.#out.end + used, size);
+          used += size;
+        }
+      } else if (type === revlogRecordType.kills) {
+        const kept = this.#keptKills(file, b, at);
+        if (kept !== undefined) {
+          // The reduced record is never larger than the original one.
+          kept.copy(out, used);
+          used += kept.length;
+        }
+      }
+      at += size;
+    }
+    this.#offset = start + at;
+    failpoint('rewriteBeforeBatch');
+    if (used > 0) this.#write(out.subarray(0, used), out);
+    else this.#free.push(out);
+  }
+
+  /** Passes over a damaged row that is dead. @returns where it ends. @throws StoreCorruptError for all other damage */
+  #skipCorrupt(file: LogSegmentFile, offset: number): number {
+    const { log } = this.#parts;
+    if (!this.#job.snapshot.isDead(file, offset)) throw corruptRecordError(file, offset);
+    const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
+    const next = findNextIntactRecord(read, log.directoryOf(file), offset, file.end);
+    // A shorter record is no row, and only shares its mark with the next one.
+    if (next - offset < rowRecordBytesMin || !isSingleCorruptRecord(read(offset, next))) throw corruptRecordError(file, offset);
+    this.#rows++;
+    this.#corruptAt ??= offset;
+    return next;
+  }
+
+  /**
+   * @returns the kill records whose rows still exist in other files; a rebuild of the index needs
+   * them
+   */
+  #keptKills(file: LogSegmentFile, b: Buffer, at: number): Buffer | undefined {
+    const kept = Buffer.allocUnsafe(b.readUInt32LE(at + recordHeaderBytes) * killEntryBytes);
+    let used = 0;
+    forEachKilledRevision(b, at, (main, sub) => {
+      const target = this.#parts.log.fileOfRevision(main, sub);
+      if (target === undefined || this.#job.files.includes(target) || target.header.deadAsOf.segment > file.last) return;
+      writeKillEntry(kept, used, main, sub);
+      used += killEntryBytes;
+    });
+    return used === 0 ? undefined : encodeKillRecord(kept, used);
+  }
+
+  /** Writes bytes. `memory`, if given, can be reused after the write. */
+  #write(bytes: Buffer, memory?: Buffer): void {
+    const position = this.#out.end;
+    this.#out.end += bytes.length;
+    this.#inFlight += bytes.length;
+    this.#unsyncedBytes += bytes.length;
+    const ops: DiskOp[] = [{ kind: 'write', file: this.#out.file, bytes, position }];
+    if (this.#unsyncedBytes >= syncEveryBytes) {
+      ops.push({ kind: 'sync', file: this.#out.file });
+      this.#unsyncedBytes = 0;
+    }
+    this.#parts.housekeeping.thread.submit(ops, (error) => {
+      this.#inFlight -= bytes.length;
+      if (memory?.length === sliceBytes) this.#free.push(memory);
+      if (error !== undefined) this.#fail(error);
+      else this.#schedule();
+    });
+  }
+
+  /**
+   * Called when all rows are on the disk. Marks the rows that died meanwhile, in slices, and writes
+   * them to the footer when their kill records are durable.
+   */
+  #finish(): void {
+    this.#ended = true;
+    this.#parts.checkpoints.setSuspended(true);
+    this.#out.sealed = true;
+    // This commit makes all kill records so far durable. Later ones come after every checkpoint, so
+    // a replay finds them.
+    const kills = this.#kills.length;
+    this.#parts.commits.committed().then(
+      () => this.#guard(() => this.#catchUp(kills, () => this.#seal())),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  /** Writes the footer, renames the file, and replaces the old files by it. */
+  #seal(): void {
+    const { dir, housekeeping } = this.#parts;
+    const out = this.#out;
+    const footer = out.finish(this.#marks.map((m) => m.offset));
+    failpoint('rewriteBeforeSwap');
+    housekeeping.thread.submit(
+      [
+        { kind: 'write', file: out.file, bytes: footer, position: out.end },
+        { kind: 'sync', file: out.file },
+        { kind: 'rename', from: out.path, to: this.#finalName },
+        { kind: 'syncDir', path: dir },
+      ],
+      (error) => {
+        // If only the sync of the directory failed, the file already has its final name.
+        if (error === undefined || error.op === 'syncDir') out.path = this.#finalName;
+        if (error !== undefined) {
+          this.#fail(error);
+          return;
+        }
+        failpoint('rewriteAfterSwap');
+        this.#guard(() => this.#swap());
+      },
+    );
+  }
+
+  /** Marks the few remaining rows, and replaces the files in the same turn. */
+  #swap(): void {
+    if (this.#kills.length - this.#marked > 2 * sliceKills) {
+      this.#catchUp(this.#kills.length, () => this.#swap());
+      return;
+    }
+    this.#mark(this.#kills.length);
+    this.#parts.log.finished(this.#out, this.#parts.readers);
+    this.#parts.log.replace(this.#job.files, this.#out);
+    this.#parts.checkpoints.setSuspended(false);
+    this.#resolve(this.#out);
+  }
+
+  /** The versions killed since the checkpoint, with main and sub alternating. The list grows. */
+  get #kills(): readonly number[] {
+    return this.#parts.log.killsSince ?? [];
+  }
+
+  /** Marks the first `upTo` killed versions in slices, then calls `then`. */
+  #catchUp(upTo: number, then: () => void): void {
+    this.#mark(Math.min(upTo, this.#marked + 2 * sliceKills));
+    if (this.#marked >= upTo) then();
+    else this.#parts.clock.defer(() => this.#guard(() => this.#catchUp(upTo, then)));
+  }
+
+  #mark(upTo: number): void {
+    const { log } = this.#parts;
+    const out = this.#out;
+    const kills = this.#kills;
+    for (; this.#marked < upTo; this.#marked += 2) {
+      const row = log.findIn(out, kills[this.#marked] as number, kills[this.#marked + 1] as number);
+      if (row === undefined) continue;
+      log.markDead(out, row.offset, row.size);
+      this.#marks.push({ offset: row.offset, size: row.size });
+    }
+  }
+
+  #guard(fn: () => void): void {
+    try {
+      fn();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    if (this.#failed) return;
+    this.#failed = true;
+    this.#ended = true;
+    const { log, housekeeping, dir } = this.#parts;
+    const out = this.#out;
+    const named = out.path === this.#finalName;
+    log.freeBits(out);
+    const over = (): void => {
+      this.#parts.checkpoints.setSuspended(false);
+      this.#reject(error);
+    };
+    try {
+      const ops: DiskOp[] = [{ kind: 'unlink', path: out.path }];
+      if (named) ops.push({ kind: 'syncDir', path: dir });
+      housekeeping.thread.submit(ops, (refused) => {
+        out.file.close();
+        // If the temporary file remains, the next start removes it.
+        if (named && refused !== undefined) this.#parts.fail(refused);
+        over();
+      });
+    } catch {
+      // The disk thread has failed, too. Report only the first error.
+      over();
+    }
+  }
+  #failed = false;
+}
+
+function corruptRecordError({ path }: LogSegmentFile, offset: number): StoreCorruptError {
+  return new StoreCorruptError({ path, offset, what: 'record with a wrong checksum' });
+}

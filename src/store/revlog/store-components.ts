@@ -1,0 +1,215 @@
+/**
+ * The parts of an open store; opens and closes them. The parts refer to each other. So each of them
+ * gets this object, and reads the others from it when it needs them.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { type Disk, DiskError, type DiskThread } from '../../base/disk.ts';
+import { StoreCorruptError, StoreClosedError } from '../backend.ts';
+import { clearFailedSyncMarker, hasFailedSyncMarker, writeFailedSyncMarker, rewriteFileDurably } from '../failed-sync.ts';
+import { makeDirsDurably, tryUnlink } from '../files.ts';
+import { KeyIndex } from '../index/key-index.ts';
+import { IndexRebuildNeededError, type IndexPageError } from '../index/page-format.ts';
+import type { IndexPageStore } from '../index/page-store.ts';
+import { checkpointFileName, type LoadedCheckpoint } from './checkpoint/checkpoint.ts';
+import { CheckpointSchedule } from './checkpoint/checkpoint-schedule.ts';
+import { LogCommitter } from './log-committer.ts';
+import { DeadRowTracker } from './dead-rows.ts';
+import { BackendFormatError } from './format-error.ts';
+import { DiskHousekeeping } from './rewrite/housekeeping.ts';
+import { openIndexFiles, removeStaleIndexFiles } from './checkpoint/index-files.ts';
+import type { LogBackendOptions } from './log-backend.ts';
+import { LogCommitState } from './log-state.ts';
+import { SegmentStore } from './log-store.ts';
+import { createFirstSegment, openLogFiles } from './recovery/open-log.ts';
+import { LogReplay } from './recovery/replay.ts';
+import { SegmentRewriteScheduler } from './rewrite/rewrite-schedule.ts';
+import { SegmentReaderPool } from './segment-readers.ts';
+import { verifyStore } from './repair/verify-store.ts';
+
+export class StoreComponents {
+  readonly options: LogBackendOptions;
+  readonly disk: Disk;
+  readonly dir: string;
+  readonly clock: Clock;
+  /** True for a build: the calling thread writes everything, and nothing is read before the end. */
+  readonly isBuild: boolean;
+  readonly readers: SegmentReaderPool;
+  /** Writes and syncs commits. */
+  readonly thread: DiskThread;
+  readonly state = new LogCommitState();
+  readonly pages: IndexPageStore;
+  /** Name of the file with the pages. */
+  readonly pagesName: string;
+  readonly index: KeyIndex;
+  readonly log: SegmentStore;
+  readonly dead: DeadRowTracker;
+  readonly housekeeping: DiskHousekeeping;
+  readonly checkpoints: CheckpointSchedule;
+  readonly commits: LogCommitter;
+  readonly rewrites: SegmentRewriteScheduler;
+  /** What the replay of the log found. */
+  readonly replayed: Pick<LogReplay, 'damaged' | 'incomplete' | 'torn'>;
+
+  /** Why the store cannot be written any more. */
+  failure: DiskError | IndexRebuildNeededError | undefined;
+  isClosed = false;
+  /** The store is closed to its users, but still writes its last commit and checkpoint. */
+  isClosing = false;
+  /** Another store is about to replace this one: no further checkpoint or rewrite begins. */
+  isRetired = false;
+  /** An entry is being applied in several turns. */
+  isEntryOpen = false;
+  #isIndexLost = false;
+
+  /**
+   * Opens or creates the store.
+   *
+   * @param lostIndex  why the index must be built anew; undefined to use the one that is there
+   * @throws IndexPageError when that one is damaged: then open the store again without it
+   */
+  constructor(options: LogBackendOptions, isBuild: boolean, lostIndex: string | undefined) {
+    const { disk, dir, clock, log, cacheBytes } = options;
+    this.options = options;
+    this.disk = disk;
+    this.dir = dir;
+    this.clock = clock;
+    this.isBuild = isBuild;
+    const stat = disk.stat(dir);
+    if (stat !== undefined && !stat.isDirectory) throw new BackendFormatError(dir, 'not a revision log directory');
+    if (stat === undefined) makeDirsDurably(disk, dir, 0o700);
+    this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
+    const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged: options.opensDamaged === true });
+    // Check this before anything is created, so that the next start finds the same.
+    if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
+      throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
+    const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
+    const { pages, name, loaded, lost } = openIndexFiles({ disk, dir, cacheBytes }, lostIndex);
+    this.pages = pages;
+    this.pagesName = name;
+    this.housekeeping = new DiskHousekeeping(this);
+    this.log = new SegmentStore(pages, (f) => this.housekeeping.removeFile(f));
+    this.log.setFiles(files);
+    this.thread = disk.thread('revlog');
+    try {
+      if (hasFailedSyncMarker(disk, dir)) this.#recopyLastSegments();
+      this.index = new KeyIndex(pages, loaded?.state.roots ?? { keys: 0, leases: 0, buckets: 0 }, options.indexRunBytes);
+      this.dead = new DeadRowTracker(this.log, log);
+      this.checkpoints = new CheckpointSchedule(this);
+      this.commits = new LogCommitter(this);
+      this.rewrites = new SegmentRewriteScheduler(this);
+      const replay = new LogReplay(this, opened.durable);
+      this.#readLog(replay, loaded, opened.fresh, lost);
+      this.replayed = replay;
+      this.verify();
+    } catch (error) {
+      writeFailedSyncMarker(options, error);
+      this.thread.close();
+      this.housekeeping.close();
+      for (const f of files) f.file.close();
+      pages.close();
+      throw error;
+    }
+    pages.onDamage = (error) => this.#onIndexCorrupt(error);
+    removeStaleIndexFiles(disk, dir, name);
+    for (const path of opened.unremoved) this.housekeeping.remove(path);
+  }
+
+  #readLog(replay: LogReplay, loaded: LoadedCheckpoint | undefined, fresh: boolean, lost: string): void {
+    if (loaded !== undefined) replay.fromCheckpoint(loaded.state, loaded.directory);
+    else if (fresh) this.commits.startLog(this.log.tail);
+    else {
+      this.options.log.warn('rebuilding the index from the revision log', { path: this.dir, reason: lost });
+      replay.everything();
+      this.options.log.info('rebuilt the index', { path: this.dir, rows: this.state.liveRows });
+    }
+    replay.countLosses();
+  }
+
+  /**
+   * After a failed sync: copies the last two segments, the only ones with writes since the last
+   * successful sync.
+   */
+  #recopyLastSegments(): void {
+    const { disk, dir, log, readers } = this;
+    const report = this.options.log;
+    for (const f of log.files.slice(-2)) {
+      report.warn('writing a log segment anew after a failed sync', { path: f.path });
+      const bytes = f.file.size();
+      f.file = rewriteFileDurably({ disk, log: report }, f.file, { path: f.path, temporary: `${f.path}.tmp`, bytes, length: bytes });
+      if (f !== log.tail) {
+        f.finished(readers);
+        continue;
+      }
+      // Open it by its final name, which errors mention.
+      const file = disk.open(f.path, { write: true });
+      f.file.close();
+      f.file = file;
+    }
+    clearFailedSyncMarker(disk, dir);
+  }
+
+  /** Nothing is read or written any more. */
+  get isDisposed(): boolean {
+    return this.isClosed && !this.isClosing;
+  }
+
+  /** The disk failed: nothing is durable any more, and the member must stop (rule F-1). */
+  readonly fail = (error: DiskError): void => {
+    if (this.failure instanceof DiskError || this.isDisposed) return;
+    this.options.log.error('the backend cannot be written', { path: error.path, op: error.op, code: error.code });
+    this.#endWrites(error);
+    writeFailedSyncMarker(this.options, error);
+    this.options.onError?.(error);
+  };
+
+  #endWrites(error: DiskError | IndexRebuildNeededError): void {
+    this.failure = error;
+    this.commits.refuse(error);
+    this.checkpoints.rejectPendingRequests(error);
+    this.commits.notifyCaughtUp();
+  }
+
+  /**
+   * A page of the index is damaged while the store is in use. Building the index anew would hold
+   * the event loop for seconds, so the member stops, and its next start does that. Nothing more is
+   * committed, since an entry may have been applied in part.
+   *
+   * @returns the error for whoever needed the page
+   */
+  #onIndexCorrupt(error: IndexPageError): Error {
+    // The directory may already belong to the store that replaced this one.
+    if (this.isDisposed) return new StoreClosedError();
+    const lost = new IndexRebuildNeededError(this.dir, error);
+    if (this.#isIndexLost) return lost;
+    this.#isIndexLost = true;
+    if (this.failure === undefined) this.#endWrites(lost);
+    tryUnlink(this.disk, this.pages.file.path);
+    this.options.log.error('the index cannot be used; the next start builds it again from the revision log', {
+      path: this.dir,
+      reason: error.message,
+      rows: this.state.liveRows,
+    });
+    this.options.onIndexLost?.(lost);
+    return lost;
+  }
+
+  /** Costly checks of the whole store, if the options ask for them. */
+  verify(): void {
+    if (this.options.verify === true) verifyStore(this.index, this.pages, this.log, this.state);
+  }
+
+  /** Closes files and threads, and refuses what waits for them. */
+  dispose(): void {
+    const closed = new StoreClosedError();
+    this.commits.notifyCaughtUp();
+    this.commits.cancel();
+    this.housekeeping.cancel();
+    this.checkpoints.cancel();
+    this.commits.refuse(closed);
+    this.checkpoints.rejectAllWaiters(closed);
+    this.thread.close();
+    this.housekeeping.close();
+    this.log.close();
+    this.pages.close();
+  }
+}

@@ -1,0 +1,319 @@
+// Backups that continue a whole one have all rows that a snapshot of the same moment has, whatever was written, deleted and compacted between.
+import { createHash } from 'node:crypto';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
+import { openSnapshotAsStore } from '../../../../src/backup/restore/store-snapshot.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
+import { bucketNames } from '../../../../src/store/backend.ts';
+import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
+import { commandLine, Desk } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/member.ts';
+import { random } from '../../../support/random.ts';
+
+const disk = new RealDisk();
+const place = scratch();
+const at = (name: string): string => join(place.dir, name);
+let desk: Desk;
+let folder: string;
+let count = 0;
+beforeAll(async () => {
+  desk = await Desk.open();
+});
+beforeEach(() => {
+  folder = at(`place-${count++}`);
+});
+
+interface Made {
+  readonly name: string;
+  readonly revision: number;
+  readonly bytes: number;
+  readonly since?: string;
+}
+
+async function run(...words: string[]): Promise<Made> {
+  const { code, stdout, stderr } = await desk.run(['backup', 'run', `--to=${folder}`, '--whole-every=1h', '-w', 'json', ...words]);
+  expect({ code, stderr: stderr.replace(/^.* had no backup, though .*\n|^removed 2 old backups\n/, '') }).toEqual({ code: 0, stderr: '' });
+  return JSON.parse(stdout) as Made;
+}
+
+/** All rows, and the entries that do not change with each request. */
+function contentOf(store: StoreContent): { rows: string[]; entries: string[] } {
+  const rows: string[] = [];
+  const scan = store.rows();
+  for (let row = scan.next(); row !== undefined; row = scan.next())
+    rows.push(`${row.main}.${row.sub} ${row.tombstone} ${Buffer.from(row.value).toString('latin1')}`);
+  const entries = bucketNames
+    .filter((bucket) => bucket !== 'lease' && bucket !== 'meta')
+    .flatMap((bucket) => [...store.walk(bucket)].map(([key, value]) => `${bucket} ${Buffer.from(key).toString('latin1')} ${value.length}`));
+  return { rows, entries };
+}
+
+function fileContent(name: string): ReturnType<typeof contentOf> {
+  const file = disk.open(at(name), { write: false });
+  try {
+    return contentOf(openSnapshotAsStore(file));
+  } finally {
+    file.close();
+  }
+}
+
+const compact = (revision: number): Promise<unknown> => desk.member.client.call(KV.compact, { revision, physical: true });
+
+it('they have what a snapshot has', { timeout: 60_000 }, async () => {
+  const { client } = desk.member;
+  const next = random(7);
+  const below = (n: number): number => Math.floor(next() * n);
+  await run();
+  let compacted = 0;
+  let continued = 0;
+  for (let round = 0; round < 12; round++) {
+    let revision = 0;
+    for (let i = below(30); i >= 0; i--) {
+      const key = `k/${below(40)}`;
+      const what = below(10);
+      const { header } =
+        what < 6
+          ? await client.put(key, `value ${next()}`)
+          : what < 8
+            ? await client.call(KV.deleteRange, { key: utf8Bytes(key), rangeEnd: utf8Bytes(`k/${below(5)}~`) })
+            : await client.call(KV.txn, {
+                success: [0, 1, 2].map((n) => ({ requestPut: { key: utf8Bytes(`k/${10 * n + below(10)}`), value: utf8Bytes(String(next())) } })),
+              });
+      revision = header?.revision ?? 0;
+    }
+    if (below(2) === 0) {
+      const to = Math.max(compacted + 1, revision - below(20));
+      await compact(Math.min(to, revision)).catch(() => undefined);
+      compacted = Math.min(to, revision);
+    }
+    const made = await run();
+    if (made.since !== undefined) continued++;
+    await desk.ok(['snapshot', 'save', at('whole.db')]);
+    rmSync(at('fetched.db'), { force: true });
+    const fetched = await desk.run(['backup', 'fetch', at('fetched.db'), `--from=${folder}`, `--backup=${made.name}`]);
+    expect(fetched).toMatchObject({ code: 0 });
+    expect(fileContent('fetched.db'), `round ${round}`).toEqual(fileContent('whole.db'));
+    const { hash } = await client.call(Maintenance.hashKV, { revision: made.revision });
+    const found = await desk.ok(['util', 'hashkv', at('fetched.db'), `--rev=${made.revision}`, '-w', 'json']);
+    expect(JSON.parse(found)).toMatchObject({ hash });
+  }
+  expect(continued).toBeGreaterThan(6);
+  const verified = await desk.run(['backup', 'verify', `--from=${folder}`]);
+  expect(verified.code, verified.stdout).toBe(0);
+  expect(verified.stdout.match(/: sound\n/g)).toHaveLength(13);
+});
+
+describe('with a key that was deleted, and a compaction', () => {
+  let whole: Made;
+  let later: Made;
+  beforeEach(async () => {
+    await desk.put({ stays: '1', goes: '1', changes: '1' });
+    whole = await run();
+    await desk.put({ changes: '2', new: '1' });
+    await desk.member.client.delete('goes');
+    await compact(await desk.put({ last: '1' }));
+    later = await run();
+    expect(later).toMatchObject({ since: whole.name });
+    expect(later.bytes).toBeGreaterThan(0);
+  });
+  const from = (): string => `--from=${folder}`;
+
+  it('it is restored, shown, and part of the history of a key', async () => {
+    const data = `${folder}.etcd`;
+    const restored = await commandLine(['backup', 'restore', from(), `--data-dir=${data}`]);
+    expect(restored).toMatchObject({ code: 0, stdout: `${later.name} restored to ${data}, revision ${later.revision}\n` });
+    const shown = async (...words: string[]): Promise<string> => (await commandLine(['backup', 'show', ...words, from()])).stdout;
+    expect(await shown('goes')).toBe('');
+    expect([await shown('stays'), await shown('changes'), await shown('new')]).toEqual(['stays\n1\n', 'changes\n2\n', 'new\n1\n']);
+    expect(await shown('goes', `--backup=${whole.name}`)).toBe('goes\n1\n');
+    const past = await commandLine(['history', 'changes', from()]);
+    expect(past.code, past.stderr).toBe(0);
+    expect(past.stdout).toContain('2');
+  });
+
+  it('without the whole one it is named, and not taken', async () => {
+    const aside = at('aside.db');
+    copyFileSync(join(folder, whole.name), aside);
+    rmSync(join(folder, whole.name));
+    const lacks = `${later.name} needs ${whole.name}, which is missing: copy that here, or delete what needs it`;
+    expect((await commandLine(['backup', 'list', from()])).stderr).toContain(`left out: ${lacks}\n`);
+    expect(await commandLine(['backup', 'restore', from(), `--backup=${later.name}`, `--data-dir=${folder}.no`])).toMatchObject({
+      code: 1,
+      stderr: `Error: ${lacks}\n`,
+    });
+    // Another file of that name is no better.
+    writeFileSync(join(folder, whole.name), readFileSync(aside).subarray(512));
+    expect((await commandLine(['backup', 'verify', from()])).stdout).toContain('bytes long instead of');
+    copyFileSync(aside, join(folder, whole.name));
+    expect(await commandLine(['backup', 'verify', from()])).toMatchObject({ code: 0 });
+  });
+
+  it('is listed again from its file', async () => {
+    for (const { name } of [whole, later]) rmSync(join(folder, name.replace(/db$/, 'json')));
+    const { code, stdout, stderr } = await commandLine(['backup', 'relist', from()]);
+    expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+    expect(stdout.split('\n')).toEqual(
+      expect.arrayContaining([whole, later].map(({ name, revision }) => `${name}: listed again, revision ${revision}`)),
+    );
+    const { backups } = JSON.parse((await commandLine(['backup', 'list', from(), '-w', 'json'])).stdout) as { backups: Made[] };
+    expect(new Map(backups.map(({ name, since }) => [name, since]))).toEqual(
+      new Map([
+        [later.name, whole.name],
+        [whole.name, undefined],
+      ]),
+    );
+    expect(await commandLine(['backup', 'verify', from()])).toMatchObject({ code: 0 });
+  });
+
+  it('keeps the whole one that it needs', async () => {
+    const pruned = await commandLine(['backup', 'prune', from(), '--keep=1h', '--yes']);
+    expect(pruned.code, pruned.stderr).toBe(0);
+    expect(
+      readdirSync(folder)
+        .filter((name) => name.endsWith('.db'))
+        .sort(),
+    ).toEqual([whole.name, later.name].sort());
+    // A new whole one needs neither.
+    expect((await run('--whole-every=1ms', '--keep=1h')).since).toBeUndefined();
+    expect(readdirSync(folder).filter((name) => name.endsWith('.db'))).toHaveLength(1);
+  });
+});
+
+it('a damaged whole backup is named, and one that does not need it', async () => {
+  await desk.put({ a: '1' });
+  const before = await run();
+  const whole = await run('--whole-every=1ms');
+  await desk.put({ a: '2' });
+  const later = await run();
+  expect([whole.since, later.since]).toEqual([undefined, whole.name]);
+  const file = join(folder, whole.name);
+  const bytes = readFileSync(file);
+  const restored = (): ReturnType<typeof commandLine> =>
+    commandLine(['backup', 'restore', `--from=${folder}`, `--data-dir=${folder}.etcd`]);
+  // Of the right length, it looks sound until it is read.
+  writeFileSync(file, Buffer.concat([bytes.subarray(0, -1), Buffer.from([(bytes.at(-1) as number) ^ 1])]));
+  const { code, stderr } = await restored();
+  expect(code).toBe(1);
+  expect(stderr).toContain(`${later.name} cannot be restored: it needs ${whole.name}, which is damaged: `);
+  expect(stderr).toContain(`; the nearest that does not need that: --backup=${before.name}\n`);
+  const verified = await commandLine(['backup', 'verify', `--from=${folder}`]);
+  expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is damaged: `);
+  // Cut short, it is left out with all that need it, and replaces no sound one.
+  writeFileSync(file, bytes.subarray(512));
+  const pruned = await commandLine(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
+  expect(pruned).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
+  expect(await restored()).toMatchObject({ code: 0, stdout: `${before.name} restored to ${folder}.etcd, revision ${before.revision}\n` });
+});
+
+it('another snapshot in place of the whole one is not taken for it', async () => {
+  await desk.put({ stays: 'as it was' });
+  const whole = await run();
+  await desk.put({ a: '1' });
+  const later = await run();
+  expect(later.since).toBe(whole.name);
+  const file = join(folder, whole.name);
+  const other = Buffer.from(readFileSync(file, 'latin1').slice(0, -32).replaceAll('as it was', 'otherwise'), 'latin1');
+  writeFileSync(file, Buffer.concat([other, createHash('sha256').update(other).digest()]));
+  const why = `it needs ${whole.name}, which is damaged: its checksum is another one`;
+  const shown = await commandLine(['backup', 'show', 'stays', `--from=${folder}`]);
+  expect(shown).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(why) as string });
+  expect((await commandLine(['backup', 'verify', `--from=${folder}`])).stdout).toContain(`${later.name}: ${why}`);
+  // Changes behind it would give a mixture, too, and so would a history from several backups.
+  for (const words of [
+    ['backup', 'show', 'stays', `--backup=${whole.name}`],
+    ['history', 'stays'],
+  ])
+    expect(await commandLine([...words, `--from=${folder}`])).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: expect.stringContaining(`${whole.name} cannot be restored: its checksum is another one`) as string,
+    });
+});
+
+it('the history of a key reads the whole backup once for all that need it', async () => {
+  const whole = await run();
+  for (const value of ['1', '2', '3']) {
+    await desk.put({ once: value });
+    expect((await run()).since).toBe(whole.name);
+  }
+  const opened = vi.spyOn(DirectoryStorage.prototype, 'open');
+  const { code, stdout } = await commandLine(['history', 'once', `--from=${folder}`]);
+  const names = opened.mock.calls.map(([name]) => name);
+  opened.mockRestore();
+  expect([
+    code,
+    stdout
+      .trim()
+      .split('\n')
+      .map((line) => line.slice(-1)),
+  ]).toEqual([0, ['1', '2', '3']]);
+  // Once as a backup of its own.
+  expect(names.filter((name) => name === whole.name)).toHaveLength(2);
+});
+
+it('a whole backup is not continued after a digit of its entry changed', async () => {
+  const whole = await run();
+  const file = join(folder, whole.name.replace(/db$/, 'json'));
+  const changed = readFileSync(file, 'utf8').replace(
+    /("sha256": ")(.)/,
+    (_all, begin: string, digit: string) => begin + (digit === '1' ? '2' : '1'),
+  );
+  writeFileSync(file, changed);
+  expect((await run()).since).toBeUndefined();
+});
+
+it('is encrypted like the whole one, or whole', async () => {
+  mkdirSync(at('keys'), { recursive: true });
+  const key = (name: string, text: string): string => {
+    writeFileSync(at(`keys/${name}`), text);
+    return at(`keys/${name}`);
+  };
+  const [one, other] = [key('one', '5a'.repeat(32)), key('other', 'a5'.repeat(32))];
+  await desk.put({ secret: 'do not tell' });
+  const whole = await run(`--encryption-key-file=${one}`);
+  await desk.put({ secret: 'do not tell either' });
+  const later = await run(`--encryption-key-file=${one}`);
+  expect(later.since).toBe(whole.name);
+  expect(readFileSync(join(folder, later.name)).includes('do not tell')).toBe(false);
+  const shown = await commandLine(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
+  expect(shown.stdout).toBe('secret\ndo not tell either\n');
+  // The same key opens another backup in place of the whole one, which must not be taken for it.
+  const [file, before] = [join(folder, whole.name), readFileSync(join(folder, whole.name))];
+  writeFileSync(file, Buffer.concat([before.subarray(0, -1), Buffer.from([1])]));
+  const mixed = await commandLine(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
+  expect(mixed).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(`${whole.name} was altered or damaged, or is another file`) as string,
+  });
+  writeFileSync(file, before);
+  expect((await run(`--encryption-key-file=${other}`)).since).toBeUndefined();
+  const phrase = key('phrase', 'a long phrase that nobody guesses\n');
+  await run(`--passphrase-file=${phrase}`);
+  expect((await run(`--passphrase-file=${phrase}`)).since).toBeUndefined();
+});
+
+it('changes lead on from one', { timeout: 30_000 }, async () => {
+  const whole = await run();
+  const words = ['backup', 'run', '--continuous', `--to=${folder}`, '--every=1s', '--whole-every=1h', '-w', 'json'];
+  const running = desk.start(words);
+  await running.says(`"since":"${whole.name}"`);
+  await desk.put({ followed: '1' });
+  running.interrupt();
+  expect(await running.done).toMatchObject({ code: 0 });
+  const { stdout, stderr } = await commandLine(['backup', 'show', 'followed', `--from=${folder}`]);
+  expect([stdout, stderr]).toEqual(['followed\n1\n', expect.stringContaining('and the changes up to revision')]);
+});
+
+it('another cluster is not continued', async () => {
+  await desk.put({ a: '1' });
+  const whole = await run();
+  const { leases } = await desk.member.client.call(Lease.leaseLeases, {});
+  for (const { ID } of leases) await desk.member.client.call(Lease.leaseRevoke, { ID });
+  // Without the mark of the last backup nothing proves that all of it is still there.
+  const next = await run();
+  expect([next.since, next.name === whole.name]).toEqual([undefined, false]);
+});

@@ -1,0 +1,80 @@
+// The lease that a backup leaves in the cluster, and what must not happen to the leases of others.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { Lease } from '../../../../src/api/gen/methods.ts';
+import { errors, RpcError } from '../../../../src/api/status.ts';
+import { hasQuotaForMarkerLease, grantMarker, revokeMarkerLeases } from '../../../../src/backup/lineage/marker-leases.ts';
+import { markerLeaseTtlSeconds } from '../../../../src/backup/lineage/containment-proof.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
+import { createEndpointClient } from '../../../../src/commands/cluster/each-endpoint.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { ScriptedMember } from '../../commands/scripted-member.ts';
+
+let member: ScriptedMember;
+let revoked: bigint[];
+beforeEach(async () => {
+  revoked = [];
+  member = (await ScriptedMember.start()).on(Lease.leaseRevoke, ({ ID }) => {
+    revoked.push(ID);
+    return {};
+  });
+});
+afterEach(() => member.close());
+
+function invocation(...endpoints: readonly string[]): CommandInvocation {
+  const flags = new ParsedFlags(allGlobalFlags);
+  flags.parse([`--endpoints=${endpoints.join(',')}`]);
+  return new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
+}
+
+async function leave(term: number): Promise<boolean> {
+  const client = await createEndpointClient(invocation(member.endpoint), member.endpoint);
+  return grantMarker(client, 9n, term, 5000).finally(() => client.close());
+}
+
+it('counts in the term of the snapshot alone', async () => {
+  const granted: unknown[] = [];
+  member.on(Lease.leaseGrant, ({ ID, TTL }) => {
+    granted.push([ID, TTL]);
+    return { header: { raftTerm: 4 } };
+  });
+  expect(await leave(4)).toBe(true);
+  expect(revoked).toEqual([]);
+  expect(await leave(3)).toBe(false);
+  expect(revoked).toEqual([9n]);
+  expect(granted).toEqual([
+    [9n, markerLeaseTtlSeconds],
+    [9n, markerLeaseTtlSeconds],
+  ]);
+});
+
+it('is no condition for a backup', async () => {
+  member.on(Lease.leaseGrant, () => {
+    throw new RpcError(errors.noSpace);
+  });
+  await expect(leave(4)).resolves.toBe(false);
+});
+
+it('is not asked of a member without room: its refusal would raise an alarm in the cluster', () => {
+  const room = (dbSize: number, dbSizeQuota: number): boolean => hasQuotaForMarkerLease({ dbSize, dbSizeQuota });
+  expect([room(2e9 - 1000, 2e9), room(3e9, 2e9), room(1e9, 2e9)]).toEqual([false, false, true]);
+  // No limit, and a version that does not tell it.
+  expect([room(3e9, -1), room(3e9, 0)]).toEqual([true, true]);
+});
+
+it('is revoked when it has served; a lease that has keys or another TTL is not ours', async () => {
+  member.on(Lease.leaseTimeToLive, ({ ID }) => ({
+    ID,
+    grantedTTL: ID === 3n ? 60 : markerLeaseTtlSeconds,
+    keys: ID === 2n ? [utf8Bytes('service/a')] : [],
+  }));
+  const away = await ScriptedMember.start();
+  await away.close();
+  const began = performance.now();
+  await revokeMarkerLeases(invocation(away.endpoint, member.endpoint), [1n, 2n, 3n, 4n]);
+  expect(revoked).toEqual([1n, 4n]);
+  // An endpoint that does not answer within the command's timeout of 5 s holds nothing up.
+  expect(performance.now() - began).toBeLessThan(4000);
+});

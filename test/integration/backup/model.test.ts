@@ -1,0 +1,113 @@
+// Backups at random against a model of what must be restorable. TSETCD_BACKUP_STEPS=100000 takes some minutes; TSETCD_SEED repeats one world.
+import { expect, it } from 'vitest';
+import { manifestFileName, parseBackupFileName, readBackupCatalog } from '../../../src/backup/catalog.ts';
+import { planChainRetention } from '../../../src/backup/retention/chain-retention.ts';
+import { groupSegmentsByChain } from '../../../src/backup/continuous/chain.ts';
+import { retainedBackupNames, sortNewestFirst } from '../../../src/backup/retention/retention.ts';
+import { backupHistoryId } from '../../../src/backup/lineage/fingerprint.ts';
+import { BackupWorld, type Faults, Lost } from '../../support/backup-world.ts';
+
+const steps = Number(process.env['TSETCD_BACKUP_STEPS'] ?? 1000);
+const stepsEach = 250;
+/** At this pace, a world lasts more than a year. */
+const yearPace = 16;
+const seed = Number(process.env['TSETCD_SEED'] ?? 1);
+
+it(`nothing is lost in ${steps} steps`, { timeout: 30_000 + steps * 50 }, async () => {
+  const counts = { runs: 0, removed: 0, continued: 0, segments: 0, rotations: 0, restores: 0, replays: 0 };
+  for (let world = seed; world < seed + steps / stepsEach; world++) {
+    const backups = new BackupWorld(world, {}, world % 4 === 0 ? yearPace : 1);
+    for (let i = 0; i < stepsEach; i++)
+      await backups.step().catch((error: unknown) => {
+        throw new Error(`TSETCD_SEED=${world}, step ${i}:\n${backups.log.slice(-40).join('\n')}`, { cause: error });
+      });
+    for (const name of Object.keys(counts) as (keyof typeof counts)[]) counts[name] += backups.counts[name];
+    if (world % 4 === 0) expect(backups.days).toBeGreaterThan(365);
+  }
+  // A model in which nothing happens finds nothing.
+  expect(counts.runs).toBeGreaterThan(steps / 10);
+  expect(Math.min(counts.segments, counts.rotations)).toBeGreaterThan(steps / 50);
+  expect(counts.restores).toBeGreaterThan(steps / 200);
+  expect(counts.replays).toBeGreaterThan(0);
+  expect(counts.removed).toBeGreaterThan(steps / 50);
+  expect(counts.continued).toBeGreaterThan(steps / 50);
+});
+
+/** Each of these has cost somebody's backups. */
+const faults: Readonly<Record<string, Faults>> = {
+  'the newest is the one with the latest time': {
+    madeMayGo: true,
+    functions: {
+      expiredBackups: (all, rules) =>
+        all.filter(
+          (one) =>
+            !retainedBackupNames(
+              all.map(({ name, timeMs }) => ({ name, timeMs })),
+              rules,
+            ).has(one.name),
+        ),
+    },
+  },
+  'a cluster that was made anew is the same by its id': {
+    functions: {
+      expiredBackups: (all, rules) =>
+        [...new Set(all.map((one) => one.clusterId))].flatMap((id) => {
+          const of = all.filter((one) => one.clusterId === id);
+          const stay = retainedBackupNames(of, rules);
+          return of.filter((one) => !stay.has(one.name));
+        }),
+    },
+  },
+  'a backup replaces all earlier ones of its history': {
+    functions: {
+      expiredBackups: (all, rules) =>
+        [...new Set(all.map(backupHistoryId))].flatMap((id) => {
+          const of = all.filter((one) => backupHistoryId(one) === id);
+          const stay = retainedBackupNames(of, rules);
+          return of.filter((one) => !stay.has(one.name));
+        }),
+    },
+  },
+  'changes are as old as the last backup before them': {
+    functions: {
+      planChainRetention: (entries, files, rules) => {
+        const { bases } = planChainRetention(entries, files, rules);
+        const lines = new Set(entries.map((one) => one.line));
+        return { bases, gone: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])) };
+      },
+    },
+  },
+  'a whole backup goes although others need it': { functions: { filterRemovableBackups: (gone) => [...gone] } },
+  'a backup without an entry was left by a killed run': {
+    clear: (place, nowMs) => {
+      for (const [name, { changedMs }] of place.files) {
+        const { stem = '', kind } = parseBackupFileName(name) ?? {};
+        if (kind === 'db' && !place.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000) place.files.delete(name);
+      }
+    },
+  },
+  'one entry that cannot be read ends the list': {
+    functions: {
+      readBackupCatalog: async (place, files) => {
+        for (const { name } of await place.list()) if (name.endsWith('.json')) await place.read(name);
+        return readBackupCatalog(place, files);
+      },
+    },
+  },
+  'the one just made may go': { madeMayGo: true, functions: { expiredBackups: (all) => sortNewestFirst(all).slice(0, 1) } },
+};
+
+it.each(Object.entries(faults))('finds that %s', { timeout: 120_000 }, async (_what, fault) => {
+  const found = async (): Promise<unknown> => {
+    for (let world = 1; world <= 20; world++) {
+      const backups = new BackupWorld(world, { ...fault, skipsRestores: true });
+      try {
+        for (let i = 0; i < stepsEach; i++) await backups.step();
+      } catch (error) {
+        return error;
+      }
+    }
+    return undefined;
+  };
+  expect(await found()).toBeInstanceOf(Lost);
+});

@@ -1,0 +1,339 @@
+// Which changes lead to a moment, when a clock was wrong, and when files of changes are damaged or missing.
+import { readdirSync, rmSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, expect, it } from 'vitest';
+import { Lease } from '../../../../src/api/gen/leasepb.ts';
+import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
+import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId, readBackupCatalog } from '../../../../src/backup/catalog.ts';
+import { buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
+import { readChangesToTarget } from '../../../../src/backup/restore/read-changes.ts';
+import { type ReplayTarget, ReplayedStore } from '../../../../src/backup/restore/replayed-store.ts';
+import { compressSegmentRecords, encodeSegmentFile, formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import { SegmentRecordType, SegmentRecordWriter } from '../../../../src/backup/continuous/segment-records.ts';
+import { clockSkewWarnings } from '../../../../src/backup/restore/restore-warnings.ts';
+import { SegmentScratchFile } from '../../../../src/backup/restore/scratch-file.ts';
+import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
+import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
+import { markerLeaseTtlSeconds } from '../../../../src/backup/lineage/containment-proof.ts';
+import { findFallbackBase } from '../../../../src/backup/restore/restore-advice.ts';
+import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restore-planner.ts';
+import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
+import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
+import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
+import { scratch } from '../../../support/member.ts';
+
+const line = '0a1b2c3d';
+const start = Date.UTC(2026, 5, 1);
+const minute = 60_000;
+/** The backup has revision 10, of minute 0. */
+const base = { name: 'etcd-base.db', line, revision: 10, timeMs: start } as unknown as Manifest;
+const { disk } = createOfflineToolContext(0);
+const there = scratch();
+const place = new DirectoryStorage(there.dir, disk, false);
+const keys = await DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+beforeEach(() => {
+  for (const name of readdirSync(there.dir)) rmSync(join(there.dir, name));
+});
+
+/** Writes revisions from one on, each with the minute in which it arrived. */
+const piece = (from: number, ...minutes: number[]): Promise<string> => pieceAfter(undefined, from, ...minutes);
+
+/** @param gap  nobody followed the cluster from this minute on, when it made changes up to a revision */
+async function pieceAfter(gap: { since: number; until: number } | undefined, from: number, ...minutes: number[]): Promise<string> {
+  const writer = new SegmentRecordWriter();
+  if (gap !== undefined) writer.add({ type: SegmentRecordType.late, sinceMs: start + gap.since * minute, until: gap.until });
+  const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
+  for (const [i, at] of minutes.entries()) writer.add({ type: SegmentRecordType.revision, main: from + i, timeMs: start + at * minute, rows });
+  const timeMs = start + (minutes.at(-1) ?? 0) * minute;
+  const name = formatSegmentName({ line, from, to: from + minutes.length - 1, timeMs });
+  const note = buildChainState(new ChainTailChecksums(from + minutes.length - 1), false, { clusterId: 'c', timeMs, idle: 0 });
+  await place.write(name, encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
+  return join(there.dir, name);
+}
+
+async function at(moment: ReplayTarget | number): Promise<number> {
+  const files = new SegmentScratchFile(disk);
+  const wanted = typeof moment === 'number' ? { atMs: start + moment * minute } : moment;
+  try {
+    return (await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: wanted })).revision;
+  } finally {
+    files.close();
+  }
+}
+
+it('lets a damaged file cost only the moments behind it', async () => {
+  await piece(11, 1, 2);
+  await piece(13, 3, 4);
+  truncateSync(await piece(15, 5, 6), 100);
+  await piece(17, 7, 8);
+  expect(await at(2.5)).toBe(12);
+  expect(await at({ revision: 13 })).toBe(13);
+  const told = /15-16.changes was altered, damaged or cut short; the last moment before is --backup=etcd-base.db --revision=14$/;
+  for (const moment of [{}, 7, { revision: 16 }, { revision: 17 }]) await expect(at(moment)).rejects.toThrow(told);
+});
+
+it('takes what another run has written in place of a damaged file', async () => {
+  truncateSync(await piece(11, 1, 2, 3, 4), 100);
+  await piece(11, 1, 2);
+  await piece(13, 3);
+  await expect(at({})).rejects.toThrow('--revision=13');
+  await piece(14, 4, 5);
+  expect(await at({})).toBe(15);
+});
+
+it('does not pass an earlier state off as a later one when changes are missing', async () => {
+  await piece(11, 1, 2);
+  await piece(15, 5, 6);
+  expect(await at(1.5)).toBe(11);
+  for (const moment of [{}, 5]) await expect(at(moment)).rejects.toThrow('changes from revision 13 to 14 are missing');
+});
+
+it('needs no key for changes behind the moment, which were made after the key was changed', async () => {
+  await piece(11, 1, 2);
+  await piece(13, 3, 4);
+  const seal = await new BackupSecretKey(Buffer.alloc(32, 'k')).begin();
+  const note = buildChainState(new ChainTailChecksums(15), true, { clusterId: 'c', timeMs: start, idle: 0 });
+  await place.write(
+    formatSegmentName({ line, from: 15, to: 15, timeMs: start + 9 * minute }),
+    encodeSegmentFile([await compressSegmentRecords(Buffer.alloc(0))], note, seal),
+  );
+  expect([await at(1), await at(3), await at(8)]).toEqual([11, 13, 14]);
+  for (const moment of [9, {}]) await expect(at(moment)).rejects.toThrow(/is encrypted; .*--revision=14$/);
+});
+
+it('lets no key stay for ever whose lease could not be asked for, since the cluster was lost', async () => {
+  const writer = new SegmentRecordWriter();
+  const rows = [1n, 2n, 3n, 0n].map((lease) => ({ tombstone: false, value: KeyValue.encode({ key: Buffer.from(`k${lease}`), lease }) }));
+  writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
+  writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
+  const note = buildChainState(new ChainTailChecksums(11), false, { clusterId: 'c', timeMs: start, idle: 0 });
+  await place.write(formatSegmentName({ line, from: 11, to: 11, timeMs: start }), encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
+  const known: [Uint8Array, Uint8Array] = [Buffer.from('0000000000000001', 'hex'), Lease.encode({ ID: 1n, TTL: 100 })];
+  const snapshot = {
+    path: 'base',
+    entries: () => [known],
+    walk: () => [known].values(),
+    rows: () => ({ next: () => undefined, close: () => undefined }),
+  };
+  const files = new SegmentScratchFile(disk);
+  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value));
+  files.close();
+  expect(leases.map(({ ID, TTL }) => [ID, TTL])).toEqual([
+    [1n, 100],
+    [2n, 200],
+    [3n, 60],
+  ]);
+});
+
+it('finds the TTL of a lease that the cluster told only after the moment', async () => {
+  const write = async (main: number, ttlSeconds?: number): Promise<void> => {
+    const writer = new SegmentRecordWriter();
+    const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k'), lease: 7n }) }];
+    writer.add({ type: SegmentRecordType.revision, main, timeMs: start, rows });
+    if (ttlSeconds !== undefined) writer.add({ type: SegmentRecordType.lease, id: 7n, ttlSeconds });
+    const note = buildChainState(new ChainTailChecksums(main), false, { clusterId: 'c', timeMs: start, idle: 0 });
+    await place.write(formatSegmentName({ line, from: main, to: main, timeMs: start }), encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
+  };
+  await write(11);
+  await write(12);
+  await write(13, 3600);
+  for (const revision of [11, 12, 13]) {
+    const files = new SegmentScratchFile(disk);
+    const { leases, untimed } = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: { revision } });
+    files.close();
+    expect([[...leases], [...untimed]]).toEqual([[[7n, 3600]], []]);
+  }
+});
+
+it('gives no earlier revision of a backup that was compacted since', async () => {
+  const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
+  const files = new SegmentScratchFile(disk);
+  const read = (revision: number, of: Manifest): Promise<{ readonly revision: number }> =>
+    readChangesToTarget(of, { place, files: [], keys, scratch: files, moment: { revision } });
+  expect(await read(8, { ...base, trace })).toMatchObject({ revision: 8 });
+  for (const of of [{ ...base, trace }, base])
+    await expect(read(7, of)).rejects.toThrow(
+      'etcd-base.db does not have revision 7 any more: it was compacted; --revision without --backup',
+    );
+  files.close();
+});
+
+it('hands no mark of a later backup to an earlier state', async () => {
+  const lease = (id: bigint, TTL: number): [Uint8Array, Uint8Array] => [
+    Buffer.from(id.toString(16).padStart(16, '0'), 'hex'),
+    Lease.encode({ ID: id, TTL }),
+  ];
+  const rows = [5, 9].map((main) => ({
+    main,
+    sub: 0,
+    tombstone: false,
+    value: KeyValue.encode({ key: Buffer.from('k'), lease: BigInt(main) }),
+  }));
+  const leases = [lease(1n, 100), lease(2n, markerLeaseTtlSeconds), lease(5n, markerLeaseTtlSeconds)];
+  const snapshot = {
+    path: 'base',
+    walk: () => leases.values(),
+    rows: () => {
+      const left = [...rows];
+      return { next: () => left.shift(), close: () => undefined };
+    },
+  };
+  const files = new SegmentScratchFile(disk);
+  const trace = { term: 2, index: 30, compacted: 0, below: 0, keys: '', tail: '' };
+  const idsAt = async (revision: number): Promise<bigint[]> => {
+    const changes = await readChangesToTarget({ ...base, trace }, { place, files: [], keys, scratch: files, moment: { revision } });
+    return new ReplayedStore(snapshot as unknown as StoreContent, changes).entries('lease').map(([, value]) => Lease.decode(value).ID);
+  };
+  expect([await idsAt(8), await idsAt(10)]).toEqual([
+    [1n, 5n],
+    [1n, 2n, 5n],
+  ]);
+  files.close();
+});
+
+it('knows which changes were made while no run followed the cluster', async () => {
+  const writer = new SegmentRecordWriter();
+  const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
+  const late = (sinceMs: number, until: number): void => writer.add({ type: SegmentRecordType.late, sinceMs, until });
+  for (let main = 11; main < 20; main++) {
+    if (main === 12) late(start + minute - 11_000, 14);
+    if (main === 17) late(start + minute - 5000, 18);
+    writer.add({ type: SegmentRecordType.revision, main, timeMs: start + minute, rows });
+  }
+  const note = buildChainState(new ChainTailChecksums(19), false, { clusterId: 'c', timeMs: start, idle: 0 });
+  await place.write(
+    formatSegmentName({ line, from: 11, to: 19, timeMs: start + minute }),
+    encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
+  );
+  const files = new SegmentScratchFile(disk);
+  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  expect([...changes.records()].filter((one) => !changes.hasTimeOf(one)).map(({ main }) => main)).toEqual([12, 13, 14]);
+  files.close();
+});
+
+it('does not count times before the backup: a clock was wrong', async () => {
+  await piece(11, 1, 2);
+  await piece(13, 3, -100_000, -99_999);
+  await piece(16, -99_998);
+  await piece(17, 8, 9);
+  expect([await at(0.5), await at(2), await at(3), await at(8), await at(9)]).toEqual([10, 12, 16, 17, 18]);
+});
+
+it('takes the later changes of a time that came twice', async () => {
+  await piece(11, 1, 2, 3);
+  await piece(14, 2, 3, 4);
+  expect(await at(2)).toBe(14);
+});
+
+/** What a restore says about the clocks, without the flags that it suggests. */
+async function doubts(minutes: number): Promise<string[]> {
+  const scratchFiles = new SegmentScratchFile(disk);
+  const [files, atMs] = [await place.list(), start + minutes * minute];
+  const changes = await readChangesToTarget(base, { place, files, keys, scratch: scratchFiles, moment: { atMs } });
+  scratchFiles.close();
+  return clockSkewWarnings(base, files, changes, atMs).map((text) => text.replace(/^.*?(revision \d+).*(--revision=\d+) .*$/, '$1 $2'));
+}
+
+it('goes by the run that followed the cluster when another one was cut off from it', async () => {
+  await piece(11, 1);
+  for (const at of [2, 3, 4, 5, 6, 7]) await piece(10 + at, at);
+  await pieceAfter({ since: 1, until: 16 }, 12, 7, 7, 7);
+  await piece(15, 7, 7, 7, 8);
+  expect([await at(1), await at(3), await at(6), await at(7), await at(8)]).toEqual([11, 13, 16, 17, 18]);
+  expect(await doubts(5)).toEqual([]);
+  const files = new SegmentScratchFile(disk);
+  const changes = await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: {} });
+  expect([...changes.records()].every((one) => changes.hasTimeOf(one))).toBe(true);
+  files.close();
+});
+
+it('goes by the machine whose times fit the backup when two recorded the changes', async () => {
+  await piece(11, 1, 2);
+  await piece(11, -5, -4, -3);
+  await piece(13, 3, 4);
+  await piece(14, -2, -1);
+  expect([await at(1), await at(2), await at(3.5)]).toEqual([11, 12, 13]);
+  expect(await at({})).toBe(15);
+  expect(await doubts(2)).toEqual([]);
+});
+
+it('says so when a clock was set back, or those of two machines differ, and names the other revision', async () => {
+  await piece(11, 1, 2, 3);
+  await piece(14, 2, 3, 4);
+  expect([await at(2), await doubts(2)]).toEqual([14, ['revision 13 --revision=12']]);
+  expect([await at(1), await doubts(1)]).toEqual([11, []]);
+  await piece(17, 11, 12);
+  await piece(17, 6, 7, 8);
+  expect([await at(8), await doubts(8)]).toEqual([19, ['revision 17 --revision=16']]);
+  // The machine that went further has the later times.
+  await piece(17, 21, 22, 23, 24);
+  expect([await at(9), await doubts(9)]).toEqual([16, ['revision 19 --revision=19']]);
+  // Nobody knows when these changes were made, only that they came after the backup.
+  await piece(21, -500);
+  expect(await doubts(30)).toEqual(['revision 21 --revision=20']);
+});
+
+it('finds a sound backup for a revision, and names one that leads there in another history', () => {
+  const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
+  const made = (name: string, revision: number, more: Partial<Manifest> = {}): Manifest =>
+    ({ ...base, name, revision, line: undefined, ...more }) as Manifest;
+  const [corrupt, later, lost] = [
+    made('corrupt', 12, { corrupt: true }),
+    made('later', 15, { trace }),
+    made('lost', 12, { history: 'lost' }),
+  ];
+  const found = (...entries: Manifest[]): (string | undefined)[] => {
+    const [{ base: one }, ...others] = planRestore(new RestoreGraph(entries, []), { revision: 12, clusterId: '' }, 'x');
+    return [one.name, others.find((plan) => plan.base.history !== one.history)?.base.name];
+  };
+  expect(found(later, corrupt)).toEqual(['later', undefined]);
+  expect(found(corrupt)).toEqual(['corrupt', undefined]);
+  expect(found(later, corrupt, lost)).toEqual(['later', 'lost']);
+  expect(() => found(corrupt, made('another', 15, { trace, clusterId: 'another' }))).toThrow(
+    /2 clusters; choose one that leads to revision 12: --cluster-id=.* or --cluster-id=another /,
+  );
+  expect(() => found(later, made('behind', 5, { clusterId: 'another' }))).toThrow(
+    /2 clusters; choose one that leads to revision 12: --cluster-id=\S+ \(later by \S+$/,
+  );
+});
+
+it('knows an earlier backup whose changes lead to the same state, for a damaged one', async () => {
+  const listed = async (revision: number, since?: string): Promise<Manifest> => {
+    const stem = newBackupId(start + revision * minute);
+    const [name, ids] = [backupDataFileName(stem), { clusterId: 'c', memberId: 'm', host: 'h', version: 'v' }];
+    const entry = {
+      name,
+      time: new Date(start).toISOString(),
+      ...ids,
+      revision,
+      bytes: 1,
+      sha256: name,
+      line,
+      ...(since !== undefined && { since }),
+    };
+    await place.write(name, Buffer.from('x'));
+    await place.write(manifestFileName(stem), encodeManifest(entry));
+    return { format: 1, ...entry, timeMs: start };
+  };
+  const otherWay = async (failed: Manifest, revision: number, damaged = failed.name): Promise<Manifest | undefined> => {
+    const files = await place.list();
+    const { entries } = await readBackupCatalog(place, files);
+    const graph = new RestoreGraph(
+      entries.toSorted((a, b) => b.revision - a.revision),
+      files,
+    );
+    return findFallbackBase(graph, failed, revision, (e) => e.name !== damaged && e.since !== damaged);
+  };
+  await piece(11, 1, 2, 3);
+  await piece(20, 4);
+  const [first, second, third] = [await listed(10), await listed(12), await listed(19)];
+  expect((await otherWay(second, 13))?.name).toBe(first.name);
+  expect(await otherWay(first, 10)).toBeUndefined();
+  expect(await otherWay(third, 20)).toBeUndefined();
+  // One that needs the damaged whole backup is no way.
+  const last = await listed(13, second.name);
+  expect((await otherWay(last, 13))?.name).toBe(second.name);
+  expect((await otherWay(last, 13, second.name))?.name).toBe(first.name);
+});

@@ -1,0 +1,184 @@
+// From which member a backup comes, and that a snapshot which is not whole is not taken for one.
+import { createHash } from 'node:crypto';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { StatusResponse } from '../../../src/api/gen/etcdserverpb.ts';
+import { KV, Maintenance } from '../../../src/api/gen/methods.ts';
+import type { MessageInit } from '../../../src/api/proto-io.ts';
+import { Backup } from '../../../src/api/gen/tsetcdpb.ts';
+import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
+import type { Manifest } from '../../../src/backup/catalog.ts';
+import { fetchSnapshotFromBestMember } from '../../../src/backup/snapshot-source.ts';
+import { ParsedFlags } from '../../../src/commands/cli/flags.ts';
+import { allGlobalFlags } from '../../../src/commands/cli/globals.ts';
+import { CommandInvocation } from '../../../src/commands/cli/invocation.ts';
+import { clientRootCommand } from '../../../src/commands/client-commands.ts';
+import { ScriptedMember } from '../commands/scripted-member.ts';
+import { written, type Written } from '../../unit/commands/written.ts';
+
+const content = Buffer.alloc(1024, 'x');
+const hash = createHash('sha256').update(content).digest();
+const whole = Buffer.concat([content, hash]);
+
+let open: ScriptedMember[];
+let said: Written;
+beforeEach(() => {
+  open = [];
+  said = written();
+});
+afterEach(async () => {
+  said.restore();
+  await Promise.all(open.map((m) => m.close()));
+});
+
+/** A member whose snapshot comes in these pieces, and then breaks off unless it is whole. */
+async function member(status: MessageInit<StatusResponse>, pieces: readonly Uint8Array[], breaksOff = false): Promise<ScriptedMember> {
+  const one = await ScriptedMember.start();
+  open.push(one);
+  return one
+    .on(Maintenance.status, () => ({ version: '3.7.1', leader: 1n, ...status }))
+    .onStream(Maintenance.snapshot, () => ({
+      messages: pieces.map((blob, i) => ({ blob, version: i === 0 ? '3.7.1' : '' })),
+      ...(breaksOff ? { end: errors.corrupt } : {}),
+    }));
+}
+const header = (memberId: number, revision = 5000, clusterId = 0xcn) => ({ header: { clusterId, memberId: BigInt(memberId), revision } });
+
+/** A whole backup that may be continued. */
+const since: Manifest = {
+  ...{ format: 1, name: 'etcd-20260102T030405Z-0000000a.db', time: '', timeMs: 0, clusterId: 'c', memberId: '1', host: 'h' },
+  ...{ version: '3.7.1', revision: 7, bytes: 1000, sha256: '' },
+};
+
+function take(...members: readonly ScriptedMember[]): Promise<{ taken: unknown; written: string[] }> {
+  return takeSince(undefined, ...members);
+}
+
+async function takeSince(whole: Manifest | undefined, ...members: readonly ScriptedMember[]): Promise<{ taken: unknown; written: string[] }> {
+  const flags = new ParsedFlags(allGlobalFlags);
+  flags.parse([`--endpoints=${members.map((m) => m.endpoint).join(',')}`]);
+  const inv = new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
+  const got: string[] = [];
+  const taken = await fetchSnapshotFromBestMember(
+    inv,
+    (bytes) => void got.push(`${bytes.length}`),
+    () => void got.push('again'),
+    new AbortController().signal,
+    7n,
+    async () => whole,
+  ).catch((error: Error & { exit?: number }) => [error.exit, error.message]);
+  return { taken, written: got };
+}
+
+it('a follower that is up to date comes first, then the leader, then who is behind or learns', async () => {
+  const learner = await member({ ...header(4), isLearner: true }, [], true);
+  const behind = await member(header(5, 3999), [], true);
+  const leader = await member(header(1), [], true);
+  const follower = await member(header(2, 4000), [], true);
+  const { taken, written } = await take(learner, behind, leader, follower);
+  const order = [follower, leader, learner, behind].map((m) => m.endpoint);
+  // The last one has the last word.
+  expect(said.err.split('\n')).toEqual([...order.slice(0, -1).map((e) => `${e}: etcdserver: corrupt cluster; asking another member`), '']);
+  expect([taken, written]).toEqual([
+    [undefined, 'etcdserver: corrupt cluster'],
+    ['again', 'again', 'again'],
+  ]);
+});
+
+it('a member that is cut off comes last, and is named when nobody else can give one', async () => {
+  const alone = await member({ ...header(3), leader: 0n }, [whole]);
+  const leader = await member(header(1, 4990), [whole]);
+  expect((await take(alone, leader)).taken).toMatchObject({ memberId: '1' });
+  expect(said.err).toBe('');
+  expect((await take(alone)).taken).toMatchObject({ memberId: '3' });
+  expect(said.err).toBe(`${alone.endpoint}: it knows no leader, so that the newest writes may be missing from its snapshot\n`);
+});
+
+it.each([
+  ['says so', errors.timeout],
+  ['resets the stream, as an etcd does when the timeout is over', { code: Code.Canceled, message: 'stream terminated by RST_STREAM' }],
+])('a member that names a leader and does not reach it comes last, too: it %s', async (_what, status) => {
+  const late = (await member(header(2), [whole])).on(KV.range, () => {
+    throw new RpcError(status);
+  });
+  const leader = await member(header(1), [whole]);
+  expect((await take(late, leader)).taken).toMatchObject({ memberId: '1' });
+  expect((await take(late)).taken).toMatchObject({ memberId: '2' });
+  expect(said.err).toContain('it does not reach the leader');
+});
+
+it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUPT'])(
+  'a member that the alarm "%s" names comes last, and its backup is marked',
+  async (alarm) => {
+    const corrupt = await member({ ...header(2), errors: [alarm] }, [whole]);
+    const alone = await member({ ...header(3), leader: 0n, errors: ['memberID:9 alarm:CORRUPT', 'memberID:3 alarm:NOSPACE'] }, [whole]);
+    if (alarm.startsWith('memberID')) {
+      expect((await take(corrupt, alone)).taken).toEqual({ clusterId: 'c', memberId: '3', version: '3.7.1', unmarked: true });
+      said.restore();
+      said = written();
+    }
+    expect((await take(corrupt)).taken).toEqual({ clusterId: 'c', memberId: '2', version: '3.7.1', unmarked: true, corrupt: true });
+    expect(said.err).toBe(
+      `${corrupt.endpoint}: its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one\n`,
+    );
+  },
+);
+
+it('gives what is new since a whole backup, or all of it where that is not known', async () => {
+  const asked: number[] = [];
+  const changes = (end: Status | undefined, ...blobs: readonly Uint8Array[]) => ({
+    messages: [{ compacted: 9, kept: Buffer.from([5, 0, 3, 0]) }, ...blobs.map((blob) => ({ compacted: 9, blob }))],
+    ...(end === undefined ? {} : { end }),
+  });
+  const etcd = await member(header(1), [whole]);
+  expect(await takeSince(since, etcd)).toEqual({
+    taken: { clusterId: 'c', memberId: '1', version: '3.7.1', unmarked: true },
+    written: ['1056'],
+  });
+  const new1 = (await member(header(2), [], true)).onStream(Backup.changes, ({ revision }) => {
+    asked.push(revision);
+    return changes(undefined, whole);
+  });
+  const { taken, written } = await takeSince(since, new1);
+  expect([taken, written.length, written[1], asked]).toEqual([expect.objectContaining({ since }), 2, '1056', [7]]);
+  // A compaction meanwhile: once more, and then all of it.
+  const busy = (await member(header(3), [whole])).onStream(Backup.changes, ({ revision }) => {
+    asked.push(revision);
+    return changes({ code: Code.Aborted, message: 'compacted' });
+  });
+  expect((await takeSince(since, busy)).written).toEqual(['1056']);
+  expect(asked).toEqual([7, 7, 7, 7]);
+  // One that breaks off in the middle: the next member begins anew.
+  const broken = (await member(header(4, 5001), [])).onStream(Backup.changes, () => changes(errors.stopped, whole.subarray(0, 100)));
+  expect((await takeSince(since, broken, etcd)).written.slice(1)).toEqual(['100', 'again', '1056']);
+});
+
+it('what one member began another one ends, from the beginning', async () => {
+  const first = await member(header(2), [whole.subarray(0, 600)], true);
+  const leader = await member(header(1), [whole.subarray(0, 600), whole.subarray(600, 1040), whole.subarray(1040)]);
+  expect(await take(leader, first)).toEqual({
+    taken: { clusterId: 'c', memberId: '1', version: '3.7.1', unmarked: true },
+    written: ['600', 'again', '600', '440', '16'],
+  });
+});
+
+describe('a snapshot', () => {
+  it.each([
+    ['without its checksum', [content], 'sha256 checksum not found [bytes: 1024]'],
+    ['that was cut off', [whole.subarray(0, -512)], `expected sha256 [${'120 '.repeat(32).trim()}], got [`],
+    ['with another content', [Buffer.alloc(1024, 'y'), hash], `expected sha256 [${[...hash].join(' ')}], got [`],
+  ])('%s is refused', async (_what, pieces, why) => {
+    const { taken } = await take(await member(header(1), pieces));
+    expect(taken).toEqual([5, expect.stringContaining(why)]);
+  });
+});
+
+it('endpoints of several clusters are a mistake, and away ones are told', async () => {
+  const [one, other] = [await member(header(1), [whole]), await member(header(1, 5000, 0xdn), [whole])];
+  expect((await take(one, other)).taken).toEqual([1, 'the endpoints belong to several clusters: back up one at a time']);
+  one.on(Maintenance.status, () => {
+    throw new RpcError(errors.corrupt);
+  });
+  // Who does not answer is passed over.
+  expect((await take(one, other)).taken).toMatchObject({ clusterId: 'd', memberId: '1', version: '3.7.1' });
+  expect((await take(one)).taken).toEqual([1, 'etcdserver: corrupt cluster']);
+});

@@ -1,0 +1,143 @@
+// Proxies and authorities on the way to a bucket. Every request goes to a service and a proxy of this file.
+import { readFileSync } from 'node:fs';
+import { createServer, request, type Server } from 'node:http';
+import { type AddressInfo, connect } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { S3HttpClient } from '../../../../../src/backup/storage/s3/s3-http.ts';
+import { loadTrustedCaCertificates, httpProxyForUrl } from '../../../../../src/backup/storage/s3/s3-route.ts';
+import { Authority, type Pair } from '../../../../support/certificates.ts';
+import { scratch } from '../../../../support/member.ts';
+import { S3Service } from '../../../../support/s3-service.ts';
+
+const tmp = scratch();
+let authority: Authority;
+let pair: Pair;
+let secure: S3Service;
+let plain: S3Service;
+let proxy: Server;
+/** What the proxy was asked for, and with which login. */
+let passed: string[];
+
+beforeAll(async () => {
+  authority = new Authority(join(tmp.dir, 'ca'));
+  pair = authority.issue('service', { san: 'IP:127.0.0.1' });
+  secure = new S3Service({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) });
+  plain = new S3Service();
+  passed = [];
+  const login = (headers: Readonly<Record<string, unknown>>): string => String(headers['proxy-authorization'] ?? '');
+  proxy = createServer((asked, answer) => {
+    passed.push(`${asked.method} ${asked.url} ${login(asked.headers)}`);
+    const to = request(asked.url ?? '', { method: asked.method, headers: asked.headers }, (given) => {
+      answer.writeHead(given.statusCode ?? 0, given.headers);
+      given.pipe(answer);
+    });
+    asked.pipe(to);
+  });
+  proxy.on('connect', (asked, socket) => {
+    passed.push(`CONNECT ${asked.url} ${login(asked.headers)}`);
+    if (login(asked.headers) === '') return socket.end('HTTP/1.1 407 Proxy Authentication Required\r\n\r\n');
+    const to = connect(Number(asked.url?.split(':')[1]), '127.0.0.1', () => socket.write('HTTP/1.1 200 OK\r\n\r\n'));
+    for (const one of [to, socket]) one.on('error', () => undefined);
+    to.pipe(socket).pipe(to);
+  });
+  await Promise.all([secure.listen(), plain.listen(), new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))]);
+});
+afterAll(async () => {
+  proxy.closeAllConnections();
+  proxy.close();
+  await Promise.all([secure.close(), plain.close()]);
+});
+
+const status = async (http: S3HttpClient, endpoint: string): Promise<number | string> => {
+  const asked = { method: 'PUT', headers: {}, body: Buffer.from('x'), signal: AbortSignal.timeout(10_000) };
+  return http.send(new URL(`${endpoint}/bkt/a`), asked).then(
+    (answer) => answer.status,
+    (error: Error) => error.message,
+  );
+};
+
+it('a connection that is not used any more is closed, also where the service keeps it', async () => {
+  const server = createServer({ keepAliveTimeout: 0 }, (asked, answer) => {
+    // Waiting for an answer is no idleness.
+    asked.resume().on('end', () => setTimeout(() => answer.end(), 100));
+  });
+  const closed = new Promise<void>((resolve) => server.on('connection', (socket) => socket.on('close', () => resolve())));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const http = new S3HttpClient({ ca: undefined, proxy: undefined }, 20);
+  expect(await status(http, `http://127.0.0.1:${(server.address() as AddressInfo).port}`)).toBe(200);
+  await closed;
+  server.close();
+});
+
+describe('a proxy', () => {
+  const at = (login = ''): URL => new URL(`http://${login}127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  const basic = `Basic ${Buffer.from('me:p@ss').toString('base64')}`;
+
+  it('passes requests on, and sees nothing of what goes over TLS', async () => {
+    const ca = readFileSync(authority.ca, 'latin1');
+    // Unsigned: the service has seen them.
+    expect(await status(new S3HttpClient({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
+    expect(await status(new S3HttpClient({ ca, proxy: at('me:p%40ss@') }), secure.endpoint)).toBe(403);
+    expect(passed).toEqual([`PUT ${plain.endpoint}/bkt/a ${basic}`, `CONNECT 127.0.0.1:${secure.port} ${basic}`]);
+    expect(await status(new S3HttpClient({ ca, proxy: at() }), secure.endpoint)).toMatch(
+      /^the proxy .* refuses a connection to .* \(status 407\)$/,
+    );
+    expect(await status(new S3HttpClient({ ca: undefined, proxy: at('a:b@') }), secure.endpoint)).toMatch(/certificate/);
+  });
+
+  it('is the one that the variables name for the URL', () => {
+    const of = (url: string, env: Readonly<Record<string, string>>): string | undefined => httpProxyForUrl(new URL(url), env)?.href;
+    const env = { HTTPS_PROXY: 'http://s:1', HTTP_PROXY: 'p:2' };
+    expect([of('https://x.example', env), of('http://x.example', env), of('https://x.example', {})]).toEqual([
+      'http://s:1/',
+      'http://p:2/',
+      undefined,
+    ]);
+    expect(of('https://x.example', { ...env, https_proxy: 'http://small:3' })).toBe('http://small:3/');
+    for (const own of ['https://localhost:9', 'https://127.0.0.2', 'https://[::1]:9']) expect(of(own, env), own).toBeUndefined();
+    expect(() => of('https://x.example', { HTTPS_PROXY: 'socks5://s:1' })).toThrow('https_proxy is no URL of an HTTP proxy');
+  });
+
+  it.each([
+    ['https://s3.in.example', 'in.example', true],
+    ['https://s3.in.example', 'other, .in.example', true],
+    ['https://s3.in.example', '*.IN.example', true],
+    ['https://s3.in.example', '*', true],
+    ['https://s3.in.example:9000', 'in.example:9000', true],
+    ['https://s3.in.example', 'in.example:9000', false],
+    ['https://s3.in.example', 'n.example', false],
+    ['https://s3.in.example', '', false],
+    ['https://10.1.2.3', '10.0.0.0/8', true],
+    ['https://10.1.2.3', '10.1.2.3', true],
+    ['https://10.1.2.3', '2.3,10.2.0.0/16,10.0.0.0/99', false],
+    ['https://[fd00::5]', 'fd00::/8', true],
+    ['https://[fd00::5]:9000', 'fd00::5', true],
+    ['https://[fd00::5]', 'fd01::/16 10.0.0.0/8', false],
+  ])('is left out for %s with NO_PROXY=%s: %s', (url, list, direct) => {
+    expect(httpProxyForUrl(new URL(url), { HTTPS_PROXY: 'http://s:1', NO_PROXY: list }) === undefined).toBe(direct);
+  });
+});
+
+describe('a private authority', () => {
+  const ask = async (bundle: string, env = {}): Promise<number | string> =>
+    status(new S3HttpClient({ ca: loadTrustedCaCertificates(bundle, env), proxy: undefined }), secure.endpoint);
+
+  it('is believed when a variable or the profile names it', async () => {
+    expect(await ask('')).toMatch(/certificate/);
+    expect(await ask(authority.ca)).toBe(403);
+    expect(await ask('', { SSL_CERT_FILE: authority.ca })).toBe(403);
+    expect(await ask('', { NODE_EXTRA_CA_CERTS: authority.ca })).toBe(403);
+    // Also on a machine that has no authorities.
+    expect(await ask('', { SSL_CERT_FILE: '/none', NODE_EXTRA_CA_CERTS: authority.ca })).toBe(403);
+    const other = new Authority(join(tmp.dir, 'other')).ca;
+    expect(await ask(other)).toMatch(/certificate/);
+    expect(await ask(other, { SSL_CERT_FILE: authority.ca })).toBe(403);
+    // The server's own certificate, named as an authority.
+    expect(await ask(pair.cert)).toBe(403);
+  });
+
+  it('is missed when its file is not there', () => {
+    expect(() => loadTrustedCaCertificates(join(tmp.dir, 'none'), {})).toThrow('there are no certificates in');
+  });
+});

@@ -1,0 +1,373 @@
+// Backups in a bucket, before a service that answers as Amazon's does and can be told to fail.
+import { type AddressInfo, createServer } from 'node:net';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { BackupError } from '../../../../../src/backup/backup-error.ts';
+import { S3Storage, type S3StorageOptions } from '../../../../../src/backup/storage/s3/s3-storage.ts';
+import type { S3Credentials } from '../../../../../src/backup/storage/s3/s3-credentials.ts';
+import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
+import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
+import { nobody } from '../../../../support/nobody.ts';
+import { type Answer, type Asked, errorOf, S3Service, writtenMs } from '../../../../support/s3-service.ts';
+
+const piece = 16 * 1024 * 1024;
+let service: S3Service;
+/** Pauses before another attempt, ms; none of them is waited for. */
+let pauses: number[];
+let nowMs: () => number;
+
+beforeEach(async () => {
+  [service, pauses, nowMs] = [new S3Service(), [], () => Date.now()];
+  await service.listen();
+});
+afterEach(async () => service.close());
+
+const time = {
+  now: () => nowMs(),
+  pause: async (ms: number) => void pauses.push(ms),
+  limit: (ms: number) => AbortSignal.timeout(ms),
+  random: () => 1,
+};
+const place = 's3://bkt/deep er/';
+const env = {
+  AWS_CONFIG_FILE: '/dev/null',
+  AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+  AWS_ACCESS_KEY_ID: 'id',
+  AWS_SECRET_ACCESS_KEY: 'secret',
+  AWS_REGION: 'here',
+};
+const bucket = (options: S3StorageOptions = {}, endpoint = service.endpoint, at = place): S3Storage =>
+  new S3Storage(at, resolveS3Settings(at, endpoint, env), new RealDisk(), { time, ...options });
+const failure = (call: Promise<unknown>): Promise<string> =>
+  call.then(
+    () => 'none',
+    (error: Error) => error.message,
+  );
+
+describe('small files', () => {
+  it('are written, looked at, listed and removed below the prefix', async () => {
+    const b = bucket();
+    for (const name of ['etcd-1', 'etcd-2', 'etcd-ü 3', 'other']) await b.write(name, Buffer.from(`of ${name}`));
+    expect([...service.files.keys()]).toEqual(['deep er/etcd-1', 'deep er/etcd-2', 'deep er/etcd-ü 3', 'deep er/other']);
+    expect(await b.list()).toEqual([
+      { name: 'etcd-1', bytes: 9, changedMs: writtenMs },
+      { name: 'etcd-2', bytes: 9, changedMs: writtenMs },
+      { name: 'etcd-ü 3', bytes: 12, changedMs: writtenMs },
+    ]);
+    expect(await b.stat('etcd-1')).toEqual({ name: 'etcd-1', bytes: 9, changedMs: writtenMs });
+    expect(Buffer.from((await b.read('etcd-1')) ?? []).toString()).toBe('of etcd-1');
+    await b.remove('etcd-1');
+    // A second time it is no more there, and that is as good.
+    await b.remove('etcd-1');
+    expect([await b.stat('etcd-1'), await b.read('etcd-1')]).toEqual([undefined, undefined]);
+  });
+
+  it('are looked at in a list, where a proxy drops headers from the answer to HEAD', async () => {
+    await bucket().write('etcd-1', Buffer.from('text'));
+    service.instead = ({ method }) => (method === 'HEAD' ? { status: 200 } : undefined);
+    expect(await bucket().stat('etcd-1')).toEqual({ name: 'etcd-1', bytes: 4, changedMs: writtenMs });
+    expect((await bucket().open('etcd-1')).size()).toBe(4);
+  });
+
+  it('are soon sent again if a connection is lost without a word, and have more time each time', async () => {
+    const silent = createServer();
+    await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
+    const limits: number[] = [];
+    const limit = (ms: number): AbortSignal => {
+      limits.push(ms);
+      return AbortSignal.abort(new Error('too late'));
+    };
+    const b = bucket({ time: { ...time, limit } }, `http://127.0.0.1:${(silent.address() as AddressInfo).port}`);
+    expect(await failure(b.write('etcd-1', Buffer.alloc(50_000)))).toContain('does not answer');
+    expect(limits).toEqual([6000, 11_000, 21_000, 31_000, 31_000]);
+    silent.close();
+  });
+
+  it('may be empty', async () => {
+    await bucket().write('etcd-1', Buffer.alloc(0));
+    expect(await bucket().read('etcd-1')).toHaveLength(0);
+  });
+
+  it('are no larger than an entry may be', async () => {
+    const b = bucket();
+    await b.write('etcd-1', Buffer.alloc(64 * 1024));
+    expect(await b.read('etcd-1')).toHaveLength(64 * 1024);
+    await b.write('etcd-1', Buffer.alloc(64 * 1024 + 1));
+    expect(await failure(b.read('etcd-1'))).toBe('etcd-1 is too large for an entry of the catalogue');
+  });
+});
+
+describe('a backup', () => {
+  const stage = async (b: S3Storage, bytes: Uint8Array): ReturnType<S3Storage['stage']> => {
+    const staged = await b.stage('etcd-x.db');
+    staged.file.write(bytes, 0);
+    return staged;
+  };
+  const readBack = async (b: S3Storage): Promise<Buffer> => {
+    const file = await b.open('etcd-x.db');
+    const bytes = Buffer.alloc(file.size());
+    file.read(bytes, 0);
+    file.close();
+    return bytes;
+  };
+
+  it('of no more than one piece goes at once', async () => {
+    const b = bucket();
+    await (await stage(b, Buffer.alloc(piece, 'a'))).keep();
+    expect(service.asked).toEqual(['PUT deep er/etcd-x.db']);
+    expect((await readBack(b)).equals(Buffer.alloc(piece, 'a'))).toBe(true);
+    expect(service.asked.slice(1)).toEqual(['HEAD deep er/etcd-x.db', 'GET deep er/etcd-x.db']);
+  });
+
+  it('that is larger goes in parts, and tells how far it is', async () => {
+    const told: unknown[] = [];
+    const b = bucket({ progress: (...words) => told.push(words) });
+    const bytes = Buffer.alloc(piece + 5, 'a');
+    bytes[piece] = 1;
+    await (await stage(b, bytes)).keep();
+    expect([service.uploads.size, service.asked]).toEqual([
+      0,
+      [
+        'POST deep er/etcd-x.db uploads',
+        'PUT deep er/etcd-x.db partNumber uploadId',
+        'PUT deep er/etcd-x.db partNumber uploadId',
+        'POST deep er/etcd-x.db uploadId',
+      ],
+    ]);
+    expect((await readBack(b)).equals(bytes)).toBe(true);
+    expect(told).toEqual(['upload', 'download'].flatMap((what) => [piece, piece + 5].map((at) => [what, at, piece + 5])));
+  });
+
+  it('that was broken off leaves nothing, and one that somebody else left can be cleared', async () => {
+    const b = bucket();
+    service.instead = ({ query }) =>
+      query.get('partNumber') === '2' ? { status: 403, body: '<Error><Code>SlowDisk</Code></Error>' } : undefined;
+    const staged = await stage(b, Buffer.alloc(piece + 1));
+    expect(await failure(staged.keep())).toBe(`${place}, etcd-x.db: SlowDisk`);
+    expect((await b.list()).map((f) => [f.name, f.bytes, f.changedMs])).toEqual([['etcd-x.db.part', 0, writtenMs]]);
+    await staged.abandon();
+    expect([service.uploads.size, service.files.size]).toEqual([0, 0]);
+    for (const [id, name] of ['etcd-x.db', 'etcd-x.db2'].entries()) service.uploads.set(String(id), { key: `deep er/${name}`, parts: [] });
+    await b.remove('etcd-x.db.part');
+    expect([...service.uploads.keys()]).toEqual(['1']);
+  });
+
+  it('is not taken for one that came short, or is gone', async () => {
+    const b = bucket();
+    expect(await failure(b.open('etcd-x.db'))).toBe(`etcd-x.db is not in ${place} any more`);
+    await b.write('etcd-x.db', Buffer.alloc(10));
+    service.instead = ({ method }) => (method === 'GET' ? { status: 206, body: 'short' } : undefined);
+    expect(await failure(b.open('etcd-x.db'))).toBe(`${place} gave 5 bytes of etcd-x.db instead of 10`);
+  });
+});
+
+describe('what the service says', () => {
+  it.each<readonly [string, Answer, string]>([
+    [
+      'a refusal',
+      { status: 403, body: '<Error><Code>AccessDenied</Code><Message>not &lt;you&gt; &amp; &#252;&#xfc;</Message></Error>' },
+      `${place}, a: AccessDenied (not <you> & üü)`,
+    ],
+    ['a bare status', { status: 418 }, `${place}, a: status 418`],
+    [
+      'another region',
+      { status: 301, headers: { 'x-amz-bucket-region': 'there' } },
+      `the bucket of ${place} is in the region there; set AWS_REGION=there`,
+    ],
+    [
+      'another address',
+      { status: 301, headers: { location: 'https://s3.example.com/bkt/a' } },
+      `${place}, a: status 301; it sends to https://s3.example.com: is that the endpoint?`,
+    ],
+    [
+      'a limit before the service',
+      { status: 413 },
+      `${place}, a: status 413; the service, or a proxy before it, has to take requests of 16 MiB`,
+    ],
+    ['the same region', { status: 400, body: '<Error><Code>Bad</Code><Region>here</Region></Error>' }, `${place}, a: Bad`],
+  ])('%s is told', async (_what, answer, text) => {
+    service.instead = () => answer;
+    expect(await failure(bucket().write('a', Buffer.alloc(1)))).toBe(text);
+    expect(service.asked).toHaveLength(1);
+  });
+
+  it('an error behind an answer that began well is one', async () => {
+    service.instead = ({ method, query }) =>
+      method === 'POST' && query.has('uploadId') ? { status: 200, body: '<Error><Code>InternalError</Code></Error>' } : undefined;
+    const staged = await bucket().stage('etcd-x.db');
+    staged.file.write(Buffer.alloc(piece + 1), 0);
+    expect(await failure(staged.keep())).toBe(`${place}, etcd-x.db: InternalError`);
+    expect(pauses).toHaveLength(4);
+    await staged.abandon();
+  });
+
+  it('a service without uploads in parts has none to list', async () => {
+    service.instead = ({ query }) => (query.has('uploads') ? { status: 501 } : undefined);
+    expect(await bucket().list()).toEqual([]);
+  });
+});
+
+describe('names', () => {
+  const prefixes = ['r&d', "o'b", '"q"', '<x>', 'a%25b', '100%', 'a b+c', 'é', '(1)*!~', '#?=;:@$,', 'x//y', '\\', '%2e%2e'];
+
+  it.each([true, false])('of any characters are found again, where a listing encodes them: %s', async (encodes) => {
+    service.encodes = encodes;
+    for (const prefix of prefixes) {
+      const b = bucket({}, service.endpoint, `s3://bkt/${prefix}`);
+      await b.write('etcd-1.json', Buffer.from('x'));
+      expect([...service.files.keys()], prefix).toEqual([`${prefix}/etcd-1.json`]);
+      service.uploads.set('1', { key: `${prefix}/etcd-2.db`, parts: [] });
+      expect(
+        (await b.list()).map((f) => f.name),
+        prefix,
+      ).toEqual(['etcd-1.json', 'etcd-2.db.part']);
+      await b.remove('etcd-2.db.part');
+      await b.remove('etcd-1.json');
+      expect([service.files.size, service.uploads.size], prefix).toEqual([0, 0]);
+    }
+  });
+
+  it('of uploads are found on all pages', async () => {
+    for (let i = 0; i < 5; i++) service.uploads.set(`&${i}`, { key: `deep er/etcd-${i}.db`, parts: [] });
+    expect((await bucket().list()).map((f) => f.name)).toEqual([0, 1, 2, 3, 4].map((i) => `etcd-${i}.db.part`));
+    await bucket().remove('etcd-4.db.part');
+    expect(service.uploads.size).toBe(4);
+  });
+
+  it('are listed beyond a thousand pages, unless the service repeats a page', { timeout: 60_000 }, async () => {
+    const pages = (next: (token: number) => number): void => {
+      service.instead = ({ query }) => {
+        if (!query.has('list-type')) return undefined;
+        const token = Number(query.get('continuation-token'));
+        const file = `<Contents><Key>deep er/etcd-${token}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>`;
+        const more = `<IsTruncated>${token < 1001}</IsTruncated><NextContinuationToken>${next(token)}</NextContinuationToken>`;
+        return { status: 200, body: `<ListBucketResult>${file}${more}</ListBucketResult>` };
+      };
+    };
+    pages((token) => token + 1);
+    expect(await bucket().list()).toHaveLength(1002);
+    pages((token) => (token + 1) % 3);
+    await expect(bucket().list()).rejects.toBeInstanceOf(BackupError);
+  });
+
+  it('are not looked for in an answer that is no list', async () => {
+    const page = { status: 200, body: '<!DOCTYPE html><html><body>Console</body></html>' };
+    for (const answer of [page, { status: 200 }, { status: 200, body: '{}' }]) {
+      service.instead = () => answer;
+      expect(await failure(bucket().list())).toContain(`what answers for ${place} does not speak S3`);
+    }
+  });
+
+  it('have a time, or nothing is told of them: by it others are taken for dead', async () => {
+    service.instead = ({ query }) =>
+      query.has('list-type')
+        ? { status: 200, body: '<ListBucketResult><Contents><Key>deep er/etcd-1.run</Key><Size>1</Size></Contents></ListBucketResult>' }
+        : undefined;
+    expect(await failure(bucket().list())).toContain('does not say when a file was written');
+  });
+});
+
+describe('errors that pass', () => {
+  const upload = async (): Promise<string> => {
+    const staged = await bucket().stage('etcd-x.db');
+    staged.file.write(Buffer.alloc(piece + 1, 'a'), 0);
+    const how = await failure(staged.keep());
+    if (how !== 'none') await staged.abandon();
+    return how;
+  };
+  /** The answer to the first request that fits, then none. */
+  const once = (fits: (asked: Asked) => boolean, answer: Answer | 'cut'): S3Service['instead'] => {
+    let done = false;
+    return (asked) => (done || !fits(asked) ? undefined : ((done = true), answer));
+  };
+  const isPart = ({ query }: Asked): boolean => query.get('partNumber') === '2';
+  const isCompletion = ({ method, query }: Asked): boolean => method === 'POST' && query.has('uploadId');
+
+  it.each<readonly [string, (asked: Asked) => boolean, Answer | 'cut']>([
+    ['a part that came too slowly', isPart, { status: 400, body: errorOf('RequestTimeout') }],
+    ['too many requests', isPart, { status: 503, body: errorOf('SlowDown') }],
+    ['a connection that is cut', isPart, 'cut'],
+    ['a completion that fails behind status 200', isCompletion, { status: 200, body: errorOf('InternalError') }],
+    ['a completion that fails', isCompletion, { status: 500, body: errorOf('InternalError') }],
+  ])('%s: the request is made again', async (_what, fits, answer) => {
+    service.instead = once(fits, answer);
+    expect(await upload()).toBe('none');
+    expect([service.files.get('deep er/etcd-x.db')?.length, service.uploads.size, pauses]).toEqual([piece + 1, 0, [500]]);
+  });
+
+  it('a completion whose answer is lost is looked for when there is no upload any more', async () => {
+    service.after = once(isCompletion, 'cut');
+    expect(await upload()).toBe('none');
+    expect(service.asked.slice(-2)).toEqual(['POST deep er/etcd-x.db uploadId', 'HEAD deep er/etcd-x.db']);
+  });
+
+  it('but an upload that somebody gave up is lost', async () => {
+    service.instead = (asked) => {
+      if (isCompletion(asked)) service.uploads.clear();
+      return undefined;
+    };
+    expect(await upload()).toBe(`${place}, etcd-x.db: NoSuchUpload`);
+  });
+
+  it.each([-3, 26])('a clock that is %d hours off is corrected by the service', async (hours) => {
+    nowMs = () => Date.now() + hours * 3_600_000;
+    const b = bucket();
+    await b.write('a', Buffer.alloc(1));
+    await b.write('b', Buffer.alloc(1));
+    expect([service.asked.length, service.files.size]).toEqual([3, 2]);
+  });
+
+  /** Each load issues the next token. */
+  const withSessions = (token: () => string): S3Storage => {
+    const loadCredentials = async (): Promise<S3Credentials> => ({ accessKeyId: 'id', secretAccessKey: 'secret', sessionToken: token() });
+    return new S3Storage(place, { ...resolveS3Settings(place, service.endpoint, env), loadCredentials }, new RealDisk(), { time });
+  };
+
+  it.each([
+    [400, 'ExpiredToken'],
+    [400, ''],
+    [401, 'Unauthorized'],
+    [403, 'InvalidAccessKeyId'],
+  ])('credentials that are refused with %d %s are reloaded once', async (status, code) => {
+    let loads = 0;
+    const b = withSessions(() => `t${++loads}`);
+    service.instead = ({ headers }) => (headers['x-amz-security-token'] === 't3' ? undefined : { status, body: code && errorOf(code) });
+    expect(await failure(b.write('a', Buffer.alloc(1)))).not.toBe('none');
+    expect(loads).toBe(2);
+    await b.write('a', Buffer.alloc(1));
+    expect([loads, pauses]).toEqual([3, []]);
+  });
+
+  it('a file in an archive is none of them, and the way out is told', async () => {
+    service.instead = () => ({ status: 403, body: errorOf('InvalidObjectState') });
+    expect(await failure(bucket().read('a'))).toMatch(/InvalidObjectState; it lies in an archive: .*restore-object/);
+    expect(service.asked).toHaveLength(1);
+  });
+});
+
+describe('a service that fails', () => {
+  it.each([500, 503, 429])('with %d is asked again, with longer and longer pauses', async (status) => {
+    let left = 4;
+    service.instead = () => (left-- > 0 ? { status } : undefined);
+    await bucket().write('a', Buffer.alloc(1));
+    expect([service.asked.length, pauses]).toEqual([5, [500, 1000, 2000, 4000]]);
+    left = 5;
+    expect(await failure(bucket().write('a', Buffer.alloc(1)))).toBe(`${place}, a: status ${status}`);
+    expect(service.asked).toHaveLength(10);
+  });
+
+  it('or that is not there is told with the reason', async () => {
+    expect(await failure(bucket({}, `http://${nobody}`).read('a'))).toBe(
+      `http://${nobody} does not answer: connect ECONNREFUSED ${nobody}`,
+    );
+    expect(pauses).toHaveLength(4);
+  });
+
+  it('is asked no more by who was told to stop, but once to tidy up', async () => {
+    const stop = new AbortController();
+    const b = bucket({ stop: stop.signal });
+    stop.abort(new Error('stopped'));
+    expect([await failure(b.read('a')), service.asked]).toEqual(['stopped', []]);
+    service.instead = () => ({ status: 500 });
+    expect([await failure(b.remove('a')), service.asked]).toEqual([`${place}, a: status 500`, ['DELETE deep er/a']]);
+  });
+});

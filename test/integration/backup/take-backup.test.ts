@@ -1,0 +1,326 @@
+// One backup, cut off at every step that changes the place; and runs beside one another.
+import fs, { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { BackupError } from '../../../src/backup/backup-error.ts';
+import { readBackupCatalog } from '../../../src/backup/catalog.ts';
+import { DirectoryStorage } from '../../../src/backup/storage/directory-storage.ts';
+import { hashBackupFile, makeBackup, type MakeBackupOptions } from '../../../src/backup/take-backup.ts';
+import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
+import { BackupSecretKey } from '../../../src/backup/crypto/encrypted-file.ts';
+import { RealDisk } from '../../../src/host/disk/real-disk.ts';
+import { replace } from '../../support/command-line.ts';
+import { scratch } from '../../support/member.ts';
+import { choose, olderButFurther } from '../../support/restore-plans.ts';
+import { sleep } from '../../support/wait.mjs';
+
+const tmp = scratch();
+const disk = new RealDisk();
+let count = 0;
+const newFolder = (): { dir: string; place: DirectoryStorage } => {
+  const dir = join(tmp.dir, String(count++));
+  return { dir, place: new DirectoryStorage(dir, disk, true) };
+};
+const text = Buffer.alloc(200_000, 'snapshot');
+const member = { clusterId: 'c1', memberId: 'a', version: '3.7.1' };
+
+function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): MakeBackupOptions {
+  return {
+    place,
+    key: undefined,
+    timeMs: Date.now(),
+    silenceMs: 600_000,
+    take: async (write) => {
+      write(text);
+      return member;
+    },
+    check: async (file) => {
+      const whole = Buffer.alloc(file.size());
+      file.read(whole, 0);
+      if (!whole.equals(text)) throw new Error('not whole');
+      return { revision: 7 };
+    },
+    ...more,
+  };
+}
+
+it('names the file for which the disk had no room', async () => {
+  const { dir, place } = newFolder();
+  const full = Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC', syscall: 'write' });
+  const restore = replace(fs, {
+    writeFileSync: () => {
+      throw full;
+    },
+  });
+  try {
+    await expect(place.write('etcd-0a1b2c3d.line', Buffer.alloc(1))).rejects.toMatchObject({ path: join(dir, 'etcd-0a1b2c3d.line') });
+  } finally {
+    restore();
+  }
+});
+
+it('two machines can write the same file at the same moment', async () => {
+  const { dir, place } = newFolder();
+  const { fsyncSync } = fs;
+  let other: Promise<void> | undefined;
+  const undo = replace(fs, {
+    fsyncSync: (fd) => {
+      undo();
+      other = place.write('etcd-1.changes', Buffer.from('the same'));
+      fsyncSync(fd);
+    },
+  });
+  await place.write('etcd-1.changes', Buffer.from('the same'));
+  await other;
+  expect(readdirSync(dir)).toEqual(['etcd-1.changes']);
+});
+
+class Killed extends Error {}
+
+/** The place as a process sees it that is killed before its n-th change: from then on nothing reaches it. */
+function dying(place: BackupStorage, changes: number): { place: BackupStorage; dead(): boolean } {
+  let left = changes;
+  const step = <T>(change: () => Promise<T>): Promise<T> => (left-- > 0 ? change() : Promise.reject(new Killed()));
+  const seen: BackupStorage = {
+    name: place.name,
+    list: () => place.list(),
+    stat: (name) => place.stat(name),
+    read: (name) => place.read(name),
+    open: (name) => place.open(name),
+    write: (name, bytes) => step(() => place.write(name, bytes)),
+    remove: (name) => step(() => place.remove(name)),
+    stage: (name) =>
+      step(async () => {
+        const stage = await place.stage(name);
+        return { file: stage.file, keep: () => step(() => stage.keep()), abandon: () => step(() => stage.abandon()) };
+      }),
+  };
+  return { place: seen, dead: () => left < 0 };
+}
+
+/** The place an hour after what is there now was written. */
+function anHourLater(place: BackupStorage, dir: string): BackupStorage {
+  const before = new Set(readdirSync(dir));
+  return {
+    name: place.name,
+    list: async () => (await place.list()).map((f) => (before.has(f.name) ? { ...f, changedMs: f.changedMs - 3_600_000 } : f)),
+    stat: (name) => place.stat(name),
+    read: (name) => place.read(name),
+    open: (name) => place.open(name),
+    write: (name, bytes) => place.write(name, bytes),
+    remove: (name) => place.remove(name),
+    stage: (name) => place.stage(name),
+  };
+}
+
+it('two backups of the same content have two marks, so that neither place revokes that of the other', async () => {
+  const timeMs = Date.now();
+  const left: bigint[] = [];
+  const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
+    left.push(mark);
+    write(text);
+    return member;
+  };
+  const [one, other] = [
+    await makeBackup(options(newFolder().place, { timeMs, take })),
+    await makeBackup(options(newFolder().place, { timeMs, take })),
+  ];
+  expect(one.entry.sha256).toBe(other.entry.sha256);
+  expect(one.entry.mark).not.toBe(other.entry.mark);
+  expect([one, other].map(({ entry }) => BigInt(`0x${entry.mark}`))).toEqual(left);
+});
+
+describe('a backup', () => {
+  it('is listed with what can be looked at', async () => {
+    const { dir, place } = newFolder();
+    const { entry } = await makeBackup(options(place));
+    expect(entry).toMatchObject({ ...member, revision: 7, bytes: text.length });
+    expect(await hashBackupFile(await place.open(entry.name))).toEqual({ bytes: entry.bytes, sha256: entry.sha256 });
+    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
+    expect(readdirSync(dir)).toHaveLength(2);
+  });
+
+  it('has the time of its snapshot, not that of the run', async () => {
+    const timeMs = Date.UTC(2026, 0, 2);
+    const take: MakeBackupOptions['take'] = async (write) => {
+      await sleep(50);
+      write(text);
+      return member;
+    };
+    const { entry } = await makeBackup(options(newFolder().place, { timeMs, take }));
+    expect(entry.timeMs).toBeGreaterThan(timeMs + 45);
+    expect(Date.parse(entry.time)).toBe(entry.timeMs);
+  });
+
+  it('tells when the clock of this machine and that of the place differ', async () => {
+    const { dir, place } = newFolder();
+    const timeMs = Date.now() - 3_600_000;
+    const { notes } = await makeBackup(options(place, { timeMs }));
+    const here = new Date(timeMs).toISOString();
+    expect(notes).toEqual([
+      expect.stringMatching(`^the clock of this machine says ${here}, and that of ${dir} 2.*: \`restore --at\` goes by`),
+    ]);
+    expect((await makeBackup(options(place))).notes).toEqual([]);
+  });
+
+  it('that cannot be restored is not listed, and leaves nothing', async () => {
+    const { dir, place } = newFolder();
+    const check = (): Promise<never> => Promise.reject(new Error('damaged'));
+    await expect(makeBackup(options(place, { check }))).rejects.toThrow('damaged');
+    expect(readdirSync(dir)).toEqual([]);
+  });
+
+  it('may come from another member after the first one failed', async () => {
+    const { place } = newFolder();
+    const key = new BackupSecretKey(Buffer.alloc(32, 1));
+    const take: MakeBackupOptions['take'] = async (write, restart) => {
+      write(Buffer.alloc(150_000));
+      restart();
+      write(text);
+      return member;
+    };
+    const { entry } = await makeBackup(options(place, { take, key }));
+    expect(entry.keyId).toBe(key.id);
+    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
+  });
+
+  it('that is cut off anywhere is whole or not listed, and a later one clears what is left', async () => {
+    let finished = false;
+    for (let changes = 0; !finished; changes++) {
+      const { dir, place } = newFolder();
+      const { place: seen, dead } = dying(place, changes);
+      const left: bigint[] = [];
+      const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
+        left.push(mark);
+        write(text);
+        return member;
+      };
+      await makeBackup(options(seen, { take })).catch((error: unknown) => {
+        if (!(error instanceof Killed)) throw error;
+      });
+      finished = !dead();
+      const before = await readBackupCatalog(place);
+      expect(before.problems).toEqual([]);
+      for (const e of before.entries) expect(await hashBackupFile(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
+      const { marksServed } = await makeBackup(options(anHourLater(place, dir)));
+      // The cluster does not keep the lease of a backup that came to nothing.
+      expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
+      expect((await readBackupCatalog(place)).entries).toHaveLength(before.entries.length + 1);
+      expect(readdirSync(dir).sort(), `killed before change ${changes}`).toHaveLength(2 * (before.entries.length + 1));
+    }
+  });
+
+  it('leaves alone what another one is still writing', async () => {
+    const { dir, place } = newFolder();
+    const silenceMs = 2000;
+    let go = (): void => undefined;
+    const slow = makeBackup(
+      options(place, {
+        silenceMs,
+        take: async (write) => {
+          write(text);
+          await new Promise<void>((resolve) => (go = resolve));
+          return member;
+        },
+      }),
+    );
+    for (const until = Date.now() + 1.5 * silenceMs; Date.now() < until;) {
+      await makeBackup(options(place, { silenceMs }));
+      await sleep(100);
+    }
+    go();
+    const { entry } = await slow;
+    expect((await readBackupCatalog(place)).entries).toContainEqual(entry);
+    expect(readdirSync(dir).filter((name) => !/\.(db|json)$/.test(name))).toEqual([]);
+  });
+
+  it('is not listed by a run that slept so long that others may have cleared it', async () => {
+    const { dir, place } = newFolder();
+    const silenceMs = 200;
+    const check = async (): Promise<{ revision: number }> => {
+      for (const until = Date.now() + silenceMs; Date.now() < until;);
+      return { revision: 7 };
+    };
+    await expect(makeBackup(options(place, { silenceMs, check }))).rejects.toThrow('could not be written to');
+    expect(readdirSync(dir)).toEqual([]);
+  });
+});
+
+describe('a backup that others may have seen in the list', () => {
+  /** Somebody removes what came before it at once; then the place does not answer any more, or the run is stopped. */
+  const withFaults = (place: BackupStorage, fails: (call: 'write' | 'stat' | 'list', name: string) => boolean): BackupStorage => {
+    let isListed = false;
+    const reach = (call: 'write' | 'stat' | 'list', name = ''): void => {
+      if (isListed && fails(call, name)) throw new BackupError('the place does not answer');
+    };
+    return {
+      name: place.name,
+      list: async () => (reach('list'), place.list()),
+      stat: async (name) => (reach('stat', name), place.stat(name)),
+      read: (name) => place.read(name),
+      open: (name) => place.open(name),
+      write: async (name, bytes) => {
+        await place.write(name, bytes);
+        isListed ||= name.endsWith('.json');
+        reach('write', name);
+      },
+      remove: (name) => place.remove(name),
+      stage: (name) => place.stage(name),
+    };
+  };
+
+  it.each(['stat', 'list'])('counts as made when no %s answers after that', async (which) => {
+    const { place } = newFolder();
+    const { entry } = await makeBackup(options(withFaults(place, (call) => call === which)));
+    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
+  });
+
+  it('stays when nothing says whether it is listed', async () => {
+    const { dir, place } = newFolder();
+    await expect(makeBackup(options(withFaults(place, () => true)))).rejects.toThrow('the place does not answer');
+    const [made] = (await readBackupCatalog(place)).entries;
+    expect(made).toBeDefined();
+    await makeBackup(options(anHourLater(place, dir)));
+    expect((await readBackupCatalog(place)).entries).toContainEqual(made);
+    expect(readdirSync(dir)).toHaveLength(4);
+  });
+
+  it('goes when its data is gone', async () => {
+    const { dir, place } = newFolder();
+    const seen = withFaults(place, () => false);
+    const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
+    await expect(makeBackup(options({ ...seen, stat }))).rejects.toThrow('somebody removed');
+    expect(readdirSync(dir)).toEqual([]);
+  });
+});
+
+describe('the one that is restored', () => {
+  const entry = (name: string, timeMs: number, clusterId = 'c1'): never =>
+    ({ name, timeMs, clusterId, time: new Date(timeMs).toISOString() }) as never;
+  const wanted = { atMs: undefined, clusterId: '', nowMs: Infinity };
+  const of = (...entries: never[]): { entries: never[]; problems: never[] } => ({ entries, problems: [] });
+
+  it('is the newest that is not younger than asked for', () => {
+    const all = of(entry('c', 30), entry('b', 20), entry('a', 10));
+    expect(choose(all, 'x', wanted).name).toBe('c');
+    expect(choose(all, 'x', { ...wanted, atMs: 20 }).name).toBe('b');
+    expect(choose(all, 'x', { ...wanted, atMs: 19 }).name).toBe('a');
+    expect(() => choose(all, 'x', { ...wanted, atMs: 9 })).toThrow('the oldest is of 1970');
+    expect(() => choose(of(), 'x', wanted)).toThrow('no backup in x');
+  });
+
+  it('is not always the one that goes furthest, when clocks differ', () => {
+    const at = (name: string, timeMs: number, revision: number): never => ({ ...(entry(name, timeMs) as object), revision }) as never;
+    const all = of(at('d', 40, 5), at('c', 30, 9), at('b', 20, 8), at('a', 10, 1));
+    expect(olderButFurther(all, all.entries[0] as never)?.name).toBe('c');
+    expect(olderButFurther(all, all.entries[1] as never)).toBeUndefined();
+  });
+
+  it('is asked for where there are several clusters', () => {
+    const all = of(entry('c', 30, 'c2'), entry('b', 20), entry('a', 10));
+    expect(() => choose(all, 'x', wanted)).toThrow(
+      /backups of 2 clusters; choose one: --cluster-id=c2 \(c by .*\) or --cluster-id=c1 \(b by /,
+    );
+    expect(choose(all, 'x', { ...wanted, clusterId: 'c1' }).name).toBe('b');
+  });
+});

@@ -1,0 +1,304 @@
+// Files that `import` and `apply` read: what is a pair in them, on which line, and what is refused.
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { openKeyValueFile, type KeyValueFile } from '../../../../src/bulk/formats/key-value-file.ts';
+import { scratch } from '../../../support/scratch.ts';
+
+const dir = scratch().dir;
+const name = join(dir, 'file');
+const table = join(dir, 'file.csv');
+
+interface Row {
+  readonly key: string;
+  readonly value: string;
+  readonly line: number;
+}
+
+async function rowsOf(file: KeyValueFile): Promise<Row[]> {
+  const rows: Row[] = [];
+  for await (const { entry, line } of file.read())
+    rows.push({ key: Buffer.from(entry.key).toString('latin1'), value: Buffer.from(entry.value).toString('utf8'), line });
+  return rows;
+}
+
+/** All pairs of a file with this content, as `key=value@line`. */
+async function read(content: string | Uint8Array, as = name): Promise<string[]> {
+  writeFileSync(as, content);
+  const file = await openKeyValueFile(as);
+  try {
+    return (await rowsOf(file)).map(({ key, value, line }) => `${key}=${value}@${line}`);
+  } finally {
+    file.close();
+  }
+}
+
+const utf16 = (text: string, big = false): Buffer => {
+  const bytes = Buffer.from(`\ufeff${text}`, 'utf16le');
+  return big ? bytes.swap16() : bytes;
+};
+
+describe('what is read', () => {
+  it.each<readonly [string, string | Uint8Array, readonly string[]]>([
+    ['JSON lines', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n', ['a=1@1', 'b=2@2']],
+    ['a last line without an end', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}', ['a=1@1', 'b=2@2']],
+    ['blank lines and comments', '# mine\n\n{"key":"a","value":"1"}\n  \n # and\n{"key":"b","value":""}\n', ['a=1@3', 'b=@6']],
+    ['base64', '{"key_base64":"/w==","value_base64":"eA"}\n', ['\xff=x@1']],
+    [
+      'numbers and truth values as they are written',
+      '{"key":"a","value":1.10}\n{"key":"b","value":true}\n{"key":7,"value":-0.50}\n',
+      ['a=1.10@1', 'b=true@2', '7=-0.50@3'],
+    ],
+    ['a number beside a text that looks like one', '{"key":"a \\"1\\"","value":12345678901234567890}\n', ['a "1"=12345678901234567890@1']],
+    ['a map on one line', '{"a":"1","b":2.0,"c":false}\n', ['a=1@1', 'b=2.0@1', 'c=false@1']],
+    ['an object over several lines', '{\n  "a": "1",\n  "b": "2"\n}\n', ['a=1@2', 'b=2@3']],
+    ['an export', '{"export":1,"prefix":"p/","revision":9}\n{"key":"p/a","value":"1"}\n{"end":true}\n', ['p/a=1@2']],
+    ['a YAML list', '- key: a\n  value: 0012\n- key: b\n  value: "~"\n', ['a=0012@1', 'b=~@3']],
+    ['YAML below keys', 'keys:\n  - key: a\n    value: 1.10\n', ['a=1.10@2']],
+    ['a YAML map', 'a/b: yes\nc: "null"\n', ['a/b=yes@1', 'c=null@2']],
+    ['one YAML pair', 'key: a\nvalue: x\n', ['a=x@1']],
+    ['a YAML export', 'export: 1\nprefix: p/\nrevision: 3\nkeys:\n  - key: p/a\n    value: x\nend: true\n', ['p/a=x@5']],
+    ['an environment', '# of a shell\nexport A=1\nB="two\\n$"\nC=\'$x "y"\'\nD=\n', ['A=1@2', 'B=two\n$@3', 'C=$x "y"@4', 'D=@5']],
+    ['a byte order mark', '\ufeff{"key":"a","value":"1"}\n', ['a=1@1']],
+    [
+      'settings with names that pairs have too',
+      'name: shop\nversion: 1.10\nkey: k\nhost: db\n',
+      ['name=shop@1', 'version=1.10@2', 'key=k@3', 'host=db@4'],
+    ],
+    [
+      'the same as JSON',
+      '{"version":2,"key":"k","value":"v","a":"1","b":"2"}\n',
+      ['version=2@1', 'key=k@1', 'value=v@1', 'a=1@1', 'b=2@1'],
+    ],
+    ['a map with a revision', 'a: 1\nrevision: 2\nexport: /data\n', ['a=1@1', 'revision=2@2', 'export=/data@3']],
+    ['names that are numbers, in their order', '{\n"b": "1",\n"10": "2",\n"9": "3"\n}\n', ['b=1@2', '10=2@3', '9=3@4']],
+    ['a name that JavaScript knows', '{"__proto__":"1","a":"2"}\n', ['__proto__=1@1', 'a=2@1']],
+    ['bytes of YAML', 'a: !!binary aGVsbG8=\nb: !!str 5\nc: !!int 5\n', ['a=hello@1', 'b=5@2', 'c=5@3']],
+    ['aliases', 'a: &x 1\nb: *x\n', ['a=1@1', 'b=1@2']],
+    ['several documents', 'a: 1\n---\nb: 2\n---\n', ['a=1@1', 'b=2@3']],
+    ['a list of pairs as JSON', '[{"key":"a","value":1.0},\n{"key":"b","value":"2"}]', ['a=1.0@1', 'b=2@2']],
+    [
+      'what etcdctl prints as JSON',
+      '{"header":{"cluster_id":1,"revision":9},"kvs":[{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"MQ=="},{"key":"Yg==","create_revision":2,"mod_revision":2,"version":1}],"count":2}\n',
+      ['a=1@1', 'b=@1'],
+    ],
+    [
+      'the same through jq',
+      '{\n  "header": {},\n  "kvs": [\n    {\n      "key": "YQ==",\n      "value": "/w=="\n    }\n  ]\n}\n',
+      ['a=\ufffd@4'],
+    ],
+    ['no key of etcdctl', '{"header":{"revision":9}}\n', []],
+    [
+      'what Consul exports',
+      '[\n\t{\n\t\t"key": "a/b",\n\t\t"flags": 0,\n\t\t"value": "MQ=="\n\t},\n\t{\n\t\t"key": "a/",\n\t\t"flags": 0,\n\t\t"value": ""\n\t}\n]\n',
+      ['a/b=1@2', 'a/=@7'],
+    ],
+    [
+      "what Consul's API answers",
+      '[{"LockIndex":0,"Key":"a/","Flags":0,"Value":null},{"LockIndex":0,"Key":"a/b","Flags":0,"Value":"MQ=="}]',
+      ['a/=@1', 'a/b=1@1'],
+    ],
+    [
+      'a ConfigMap',
+      'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: shop\ndata:\n  PORT: "80"\n  app.conf: |\n    a=1\nbinaryData:\n  logo: aGk=\n',
+      ['logo=hi@10', 'PORT=80@6', 'app.conf=a=1\n@7'],
+    ],
+    ['a Secret', 'apiVersion: v1\nkind: Secret\ndata:\n  user: YWRtaW4=\nstringData:\n  host: db\n', ['user=admin@4', 'host=db@6']],
+    [
+      'what kubectl gives of several',
+      '{"apiVersion":"v1","kind":"List","items":[{"apiVersion":"v1","kind":"ConfigMap","data":{"a":"1"}},{"apiVersion":"v1","kind":"Secret","data":{"b":"Mg=="}}]}\n',
+      ['a=1@1', 'b=2@1'],
+    ],
+    ['a table', 'key,value\na,1\n"b, c","say ""hi""\nthere"\nd,\n', ['a=1@2', 'b, c=say "hi"\nthere@3', 'd=@5']],
+    ['a table of a spreadsheet', '\ufeffKey;Value;Remark\r\na;1;x\r\n;;\r\nb;"2;3";\r\n', ['a=1@2', 'b=2;3@4']],
+    [
+      'what `get -w csv` prints',
+      "key,value,version,createRevision,modRevision,lease\na,'=1+1,1,2,2,\nb,base64:/w==,1,2,2,\n",
+      ['a==1+1@2', 'b=\ufffd@3'],
+    ],
+    [
+      'an environment with several lines',
+      'A=1\r\nK=\'-----BEGIN\r\n\r\n  x "y"\r\n-----END\' # mine\r\nB="a\r\n\\"b"\r\n',
+      ['A=1@1', 'K=-----BEGIN\n\n  x "y"\n-----END@2', 'B=a\n"b@6'],
+    ],
+    ['properties of Spring', 'server.port=80\nspring.jpa.ddl-auto=\n', ['server.port=80@1', 'spring.jpa.ddl-auto=@2']],
+    ['a key that is called like the end mark', '{"end":true}\n', ['end=true@1']],
+    ['a byte order mark before YAML', '\ufeff- key: a\n  value: 1\n', ['a=1@1']],
+    ['line ends of Windows', '{"key":"a","value":"1"}\r\n{"key":"b","value":"2"}\r\n', ['a=1@1', 'b=2@2']],
+    ['line ends of old Macs', '{"key":"a","value":"1"}\r{"key":"b","value":"2"}\r', ['a=1@1', 'b=2@2']],
+    ['line ends of old Macs alone at first', '\r{"key":"a","value":"1"}\r', ['a=1@2']],
+    ['UTF-16', utf16('{"key":"a","value":"ü"}\n'), ['a=ü@1']],
+    ['UTF-16, big end first', utf16('{"key":"a","value":"ü"}\n', true), ['a=ü@1']],
+    ['UTF-16 without a mark', utf16('A=1\nB=2\n').subarray(2), ['A=1@1', 'B=2@2']],
+    ['UTF-16 without a mark, big end first', utf16('A=1\n', true).subarray(2), ['A=1@1']],
+  ])('%s', async (_what, content, rows) => {
+    expect(await read(content)).toEqual(rows);
+  });
+
+  it.each<readonly [string, string, readonly string[]]>([
+    ['without titles', 'a,1\nb,2\n', ['a=1@1', 'b=2@2']],
+    ['with other titles', 'Name;Value\na;1,5\n', ['a=1,5@2']],
+    ['that says what is between its cells', 'sep=;\na;1,5\n', ['a=1,5@2']],
+    ['with lines over its titles', 'Report of May,\n,\nKEY,VALUE\na,1\n  \n', ['a=1@4']],
+    ['with blanks behind its commas', 'key, value\na, 1\nb, "2, 3"\n', ['a=1@2', 'b=2, 3@3']],
+    ['with a pair that is called like the titles', 'a,1\nkey,value\n', ['a=1@1', 'key=value@2']],
+  ])('a table %s, by its name', async (_what, content, rows) => {
+    expect(await read(content, table)).toEqual(rows);
+  });
+
+  it('a table whose columns nobody can tell is refused', async () => {
+    for (const content of ['a\nb\n', 'a,b,c\n', 'a;b,c\n', 'a, b\n'])
+      await expect(read(content, table)).rejects.toMatchObject({
+        exit: 3,
+        message: expect.stringContaining('which columns are meant?') as string,
+      });
+  });
+
+  it('a file can be read again, tells how far it is, and what was exported', async () => {
+    const text = '{"export":1,"prefix_base64":"cC8=","revision":9}\n{"key":"p/a","value":"1"}\n{"key":"p/b","value":"2"}\n{"end":true}\n';
+    writeFileSync(name, text);
+    const file = await openKeyValueFile(name);
+    expect(Buffer.from(file.prefix ?? []).toString()).toBe('p/');
+    expect(file.bytes).toBe(text.length);
+    expect(file.name).toBe(name);
+    const at: number[] = [];
+    for await (const placed of file.read()) at.push(placed.at);
+    const lines = text.split('\n').map((l) => l.length + 1);
+    expect(at).toEqual([lines.slice(0, 2), lines.slice(0, 3)].map((some) => some.reduce((a, b) => a + b)));
+    expect(await rowsOf(file)).toHaveLength(2);
+    file.close();
+  });
+
+  it('YAML tells how far it is as well: the last pair is the end of it', async () => {
+    writeFileSync(name, '- key: a\n  value: 1\n- key: b\n  value: 2\n');
+    const file = await openKeyValueFile(name);
+    const at: number[] = [];
+    for await (const placed of file.read()) at.push(placed.at);
+    expect(at).toEqual([file.bytes / 2, file.bytes]);
+    expect(file.prefix).toBeUndefined();
+    file.close();
+  });
+
+  it('a lease and its seconds', async () => {
+    writeFileSync(name, '{"key":"a","value":"1","lease":"00ff","ttl":60}\n{"key":"b","value":"1"}\n');
+    const file = await openKeyValueFile(name);
+    const leases: unknown[] = [];
+    for await (const { entry } of file.read()) leases.push([entry.lease, entry.ttlSeconds]);
+    expect(leases).toEqual([
+      [255n, 60],
+      [0n, 0],
+    ]);
+    file.close();
+  });
+
+  it('a long file in pieces, whose lines lie across their borders', async () => {
+    const lines = Array.from({ length: 3000 }, (_, i) => `{"key":"k${i}","value":"${'v'.repeat(i % 97)}ü"}\n`);
+    const rows = await read(lines.join(''));
+    expect(rows).toHaveLength(3000);
+    expect(rows.at(-1)).toBe(`k2999=${'v'.repeat(2999 % 97)}ü@3000`);
+  });
+});
+
+describe('what is refused', () => {
+  it.each<readonly [string, string | Uint8Array, string]>([
+    ['an empty file', '\n# nothing\n', `${name}: no keys: the file is empty`],
+    ['an export that was cut off', '{"export":1,"revision":9}\n{"key":"a","value":"1"}\n', 'cut off'],
+    ['a YAML export that was cut off', 'export: 1\nrevision: 9\nkeys:\n  - key: a\n    value: x\n', 'cut off'],
+    ['another version', '{"export":2,"revision":9}\n{"end":true}\n', 'another version: export 2'],
+    ['no JSON', '{"key":"a","value":"1"}\n{"key"}\n', `${name}:2: invalid JSON: `],
+    ['a list on a line', '{"key":"a","value":"1"}\n[1]\n', `${name}:2: expected a JSON object`],
+    ['null on a line', '{"key":"a","value":"1"}\nnull\n', `${name}:2: expected a JSON object`],
+    ['a misspelt field', '{"key":"a","valu":"1"}\n', `${name}:1: unknown field "valu"`],
+    ['no value', '{"key":"a"}\n', `${name}:1: no value: write "" for an empty one`],
+    ['no key', '{"value":"a"}\n', `${name}:1: no key`],
+    ['an empty key', '{"key":"","value":"a"}\n', `${name}:1: no key`],
+    ['an empty name in a map', '{"":"a"}\n', `${name}:1: no key`],
+    ['a map in a map', '{"a":{"b":"1"}}\n', 'the value of "a" is no text'],
+    ['null as a value', '{"key":"a","value":null}\n', 'value is null: write "" for an empty one'],
+    ['null in YAML', '- key: a\n  value: ~\n', `${name}:1: value is null`],
+    ['a list as a value', '{"key":"a","value":[]}\n', 'value is no text'],
+    ['both forms', '{"key":"a","value":"1","value_base64":"MQ=="}\n', 'both value and value_base64'],
+    ['no base64', '{"key":"a","value_base64":"M*=="}\n', 'value_base64 is no base64'],
+    ['half a character', '{"key":"a","value":"\\ud800"}\n', 'value has half a character'],
+    ['a lease that is no id', '{"key":"a","value":"1","lease":"xyz"}\n', 'lease is not a hexadecimal ID'],
+    ['a lease of too many digits', `{"key":"a","value":"1","lease":"${'1'.repeat(17)}"}\n`, 'lease is not a hexadecimal ID'],
+    ['a time to live below nothing', '{"key":"a","value":"1","lease":"1","ttl":-1}\n', 'ttl is no number of seconds'],
+    ['a time to live in parts', '{"key":"a","value":"1","lease":"1","ttl":1.5}\n', 'ttl is no number of seconds'],
+    ['what `get -w jsonl` prints', '{"key":"YQ==","create_revision":2,"mod_revision":2}\n', 'use `export`'],
+    ['text', 'just text\n', `${name}:1: expected a list`],
+    ['no YAML', 'a: [\n', `${name}:2: invalid YAML: `],
+    ['a name that comes twice on a line', '{"a":"1","a":"2"}\n', `${name}:1: key "a" stands in line 1 already`],
+    ['a value that comes twice on a line', '{"key":"a","value":"1","value":"2"}\n', 'key "value" stands in line 1 already'],
+    ['a name that comes twice in YAML', 'a: 1\nb: 1\na: 2\n', `${name}:3: key "a" stands in line 1 already`],
+    ['a pair with a remark', '{"key":"a","value":"1","about":"x"}\n', 'one pair with the unknown field "about", or 3 keys?'],
+    [
+      'a pair among others that has a misspelt field',
+      '{"key":"a","value":"1"}\n{"key":"b","note":"1"}\n',
+      `${name}:2: unknown field "note"`,
+    ],
+    ['a value that stands for another', 'host: db\npassword: !secret db_password\n', `${name}:2: the tag !secret is not understood`],
+    ['a name that stands for another', '!env A: 1\n', `${name}:1: the tag !env is not understood`],
+    ['an encrypted value', 'a: !vault |\n  $ANSIBLE_VAULT;1.1\n', `${name}:1: the tag !vault is not understood`],
+    ['an alias of nothing', 'a: *x\n', `${name}:1: nothing is called &x`],
+    [
+      'many aliases',
+      `a: &a0 [x]\n${Array.from({ length: 30 }, (_, i) => `b${i}: &a${i + 1} [*a${i}, *a${i}]\n`).join('')}`,
+      'too many aliases',
+    ],
+    ['keys without values of etcdctl', '{"header":{},"kvs":[{"key":"YQ==","create_revision":2}],"count":1}\n', '--keys-only'],
+    ['a dump that --limit cut short', '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}\n', 'without --limit'],
+    ['texts that could be base64', '{"header":{},"kvs":[{"key":"app/port","value":"8080"}],"count":1}\n', 'use `export`'],
+    ['texts where etcdctl has base64', '{"header":{},"kvs":[{"key":"app/a","value":"1"}],"count":1}\n', 'use `export`'],
+    ['a Deployment', 'apiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: x\n', 'a Deployment has no keys and values'],
+    ['a Secret that sops has encrypted', 'apiVersion: v1\nkind: Secret\ndata:\n  a: ENC[x]\nsops:\n  mac: x\n', 'decrypt the file first'],
+    ['a Secret whose data is no base64', 'apiVersion: v1\nkind: Secret\ndata:\n  a: "?"\n', `${name}:4: "a" is no base64`],
+    ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', `${name}:2: the quote of a cell is not closed`],
+    [
+      'a value of a table that would lose its end',
+      'key,value\nhosts,a,b\n',
+      `${name}:2: 3 cells where 2 are expected: put a value with "," in it in quotes`,
+    ],
+    ['a time to live without a lease', '{"key":"a","value":"1","ttl":60}\n', 'a ttl belongs to a lease'],
+    ['a map, or a pair with the version of something', 'key: a\nvalue: b\nversion: 1.10\n', 'or 3 keys?'],
+    ['a row without a value', 'key,value\na\n', `${name}:2: 1 cells where a key and a value are expected`],
+    ['a cell that is a text or bytes', 'key,value\na,base64:/w==\n', `${name}:2: is "base64:/w==" text, or bytes?`],
+    ['a quote of an environment that is not closed', 'A=1\nB="x\nC=2\n', `${name}:2: the quote of this value is not closed`],
+    ['a variable in double quotes', 'A=1\nB="http://${A}/"\n', `${name}:2: programs do not agree on what \${A is in double quotes`],
+    ['an apostrophe in an environment', "A=it's\n", 'put it in double quotes'],
+    ['a YAML list of texts', '- a\n- b\n', `${name}:1: not a pair of key and value`],
+    ['bytes that are no UTF-8', Buffer.from('{"key":"a","value":"\xff"}\n', 'latin1'), `${name}:1: invalid UTF-8`],
+    ['bytes that are no UTF-8 in YAML', Buffer.from('a: 1\nb: \xff\n', 'latin1'), `${name}:2: invalid UTF-8`],
+    ['half of a UTF-16 character', Buffer.concat([utf16('A=1\n'), Buffer.from([0])]), 'looks like UTF-16LE, but is not'],
+    ['a line of an environment that is none', 'A=1\nB\n', `${name}:2: neither NAME=value nor a comment`],
+    ['a value that programs read differently', 'A=1\nB=$HOME\n', `${name}:2: programs do not agree`],
+    ['a value behind a blank', 'A= 1\n', `${name}:1: programs do not agree`],
+    ['an unknown escape', 'A="\\q"\n', 'unknown escape \\q'],
+  ])('%s', async (_what, content, why) => {
+    await expect(read(content)).rejects.toMatchObject({ exit: 3, message: expect.stringContaining(why) as string });
+  });
+
+  it('a file that is not there', async () => {
+    await expect(openKeyValueFile(join(dir, 'none'))).rejects.toMatchObject({
+      exit: 6,
+      message: `open ${join(dir, 'none')}: no such file or directory`,
+    });
+  });
+});
+
+describe('file descriptors', () => {
+  const open = (): number => readdirSync('/proc/self/fd').length;
+  let before = 0;
+  beforeAll(() => {
+    before = open();
+  });
+
+  it.runIf(process.platform === 'linux').each([
+    ['a file that was read', '{"key":"a","value":"1"}\n'],
+    ['one in another encoding', utf16('A=1\n')],
+    ['one that was refused', 'just text\n'],
+    ['one that is no UTF-16', Buffer.concat([utf16('A=1\n'), Buffer.from([0])])],
+  ])('none is left of %s', async (_what, content) => {
+    await read(content).catch(() => undefined);
+    expect(open()).toBe(before);
+  });
+});

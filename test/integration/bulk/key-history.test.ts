@@ -1,0 +1,94 @@
+// The changes of one key, as far back as compaction has left them.
+import { expect, it, vi } from 'vitest';
+import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
+import { Client, rpc } from '../../../src/client/index.ts';
+import { type KeyHistoryOptions, readKeyHistory } from '../../../src/bulk/key-history.ts';
+import { ScriptLayer } from '../../unit/client/script-layer.ts';
+import { memberForAll } from '../../support/own-member.ts';
+
+let client: Client;
+const key = Buffer.from('k');
+
+/** Revisions 2 to 11: values 0 … 4 of the key, each behind a change of another one; 12 deletes it, 13 makes it anew. */
+memberForAll(async (member) => {
+  client = member.client;
+  for (let i = 0; i < 5; i++) {
+    await client.put('other', String(i));
+    await client.put(key, String(i));
+  }
+  await client.delete(key);
+  await client.put(key, 'new');
+});
+
+async function history(options: Partial<KeyHistoryOptions> = {}): Promise<unknown[]> {
+  const { changes, compacted, more } = await readKeyHistory(client, key, { timeoutMs: 5000, ...options });
+  return [
+    changes.map((c) => `${c.kv.modRevision} ${c.deleted ? 'deleted' : Buffer.from(c.kv.value).toString()}`).join(', '),
+    compacted,
+    more,
+  ];
+}
+
+it('is told from the oldest change on', async () => {
+  expect(await history()).toEqual(['3 0, 5 1, 7 2, 9 3, 11 4, 12 deleted, 13 new', 0, false]);
+});
+
+it('is told between revisions, both included', async () => {
+  expect(await history({ fromRevision: 5, toRevision: 9 })).toEqual(['5 1, 7 2, 9 3', 0, false]);
+  expect(await history({ fromRevision: 6, toRevision: 6 })).toEqual(['', 0, false]);
+  expect(await history({ fromRevision: 13, toRevision: 99 })).toEqual(['13 new', 0, false]);
+  expect(await history({ fromRevision: 14 })).toEqual(['', 0, false]);
+});
+
+it('may be the newest changes alone', async () => {
+  expect(await history({ limit: 2 })).toEqual(['12 deleted, 13 new', 0, true]);
+  expect(await history({ limit: 6 })).toEqual(['5 1, 7 2, 9 3, 11 4, 12 deleted, 13 new', 0, true]);
+  expect(await history({ limit: 7 })).toEqual(['3 0, 5 1, 7 2, 9 3, 11 4, 12 deleted, 13 new', 0, false]);
+});
+
+it('begins with the pair that a compaction has left', async () => {
+  await client.call(rpc.KV.compact, { revision: 8 });
+  const left = '7 2, 9 3, 11 4, 12 deleted, 13 new';
+  expect(await history()).toEqual([left, 8, false]);
+  // It is no change, and does not count as one.
+  expect(await history({ limit: 4 })).toEqual([left, 8, false]);
+  expect(await history({ limit: 3 })).toEqual(['11 4, 12 deleted, 13 new', 8, true]);
+  expect(await history({ fromRevision: 9 })).toEqual(['9 3, 11 4, 12 deleted, 13 new', 0, false]);
+  expect(await history({ toRevision: 7 })).toEqual(['', 8, false]);
+});
+
+it('is the pair alone when all is compacted', async () => {
+  await client.call(rpc.KV.compact, { revision: 13 });
+  expect(await history()).toEqual(['13 new', 13, false]);
+  expect(await history({ toRevision: 12 })).toEqual(['', 13, false]);
+});
+
+it('is whole for a key with more changes than a watch sends at once', async () => {
+  const often = Buffer.from('often');
+  for (let i = 0; i < 1200; i++) {
+    await client.put(often, String(i));
+    await client.delete(often);
+  }
+  const { changes, more } = await readKeyHistory(client, often, { timeoutMs: 5000 });
+  expect([changes.length, more, String(changes.at(-2)?.kv.value)]).toEqual([2400, false, '1199']);
+});
+
+it('holds nothing of messages whose values are too long', async () => {
+  const long = Buffer.from('long');
+  const size = 1_000_000;
+  for (const letter of 'ab') await client.put(long, letter.repeat(size));
+  const { changes } = await readKeyHistory(client, long, { timeoutMs: 5000, valueBytesMax: 1000 });
+  expect(changes.map(({ omitted }) => omitted)).toEqual([size, size]);
+  for (const { kv } of changes) expect(kv.key.buffer.byteLength + kv.value.buffer.byteLength).toBeLessThan(size);
+});
+
+it('ends with the last write of a key that is there, also where nobody answers progress requests', async () => {
+  const script = new ScriptLayer<WatchRequest, WatchResponse>();
+  const kv = { key, modRevision: 5 };
+  script.answers.push({ header: { revision: 20 }, kvs: [kv] });
+  const history = readKeyHistory(new Client(script.layer), key, { timeoutMs: 5000 });
+  await vi.waitFor(() => expect(script.last.sent.length).toBe(1));
+  script.last.answer(WatchResponse.decode(WatchResponse.encode({ created: true })));
+  script.last.answer(WatchResponse.decode(WatchResponse.encode({ header: { revision: 20 }, events: [{ kv }] })));
+  expect((await history).changes.length).toBe(1);
+});

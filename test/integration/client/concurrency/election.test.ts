@@ -1,0 +1,118 @@
+// Elections: who leads, what it proclaims, and what observers see of it.
+import { expect, it } from 'vitest';
+import { type Client, Election, LeaseExpiredError, Session } from '../../../../src/client/index.ts';
+import { memberForEach } from '../../../support/own-member.ts';
+import { until } from '../../../support/wait.mjs';
+
+let client: Client;
+let a: Election;
+let b: Election;
+
+memberForEach(async (member) => {
+  client = member.client;
+  [a, b] = (await Promise.all([Session.create(client), Session.create(client)])).map((s) => new Election(s, 'e')) as [Election, Election];
+});
+
+const leads = async (): Promise<string | undefined> => {
+  const kv = await a.leader();
+  return kv === undefined ? undefined : Buffer.from(kv.value).toString();
+};
+const candidates = async (): Promise<number> => (await client.get('e/', { prefix: true, countOnly: true })).count;
+
+it('the next in line leads when the leader resigns', async () => {
+  expect(await leads()).toBeUndefined();
+  await a.resign();
+  await a.campaign('one');
+  let elected = false;
+  const second = b.campaign('two').then(() => (elected = true));
+  await until('the other to wait', async () => (await candidates()) === 2);
+  expect([await leads(), elected, a.lost.aborted, b.lost.aborted]).toEqual(['one', false, false, true]);
+  const { lost, revision } = a;
+  await a.resign();
+  await second;
+  expect([await leads(), lost.aborted, a.key, b.revision > revision]).toEqual(['two', true, undefined, true]);
+});
+
+it('who could not resign still leads, and can try again', async () => {
+  await a.campaign('one');
+  const { lost } = a;
+  await expect(a.resign({ signal: AbortSignal.abort() })).rejects.toThrow('context canceled');
+  expect([await leads(), lost.aborted]).toEqual(['one', false]);
+  await a.resign();
+  expect([await leads(), lost.aborted]).toEqual([undefined, true]);
+});
+
+it('a leader may proclaim something else, also by a new campaign, for as long as it leads', async () => {
+  await expect(a.proclaim('early')).rejects.toThrow('not leader');
+  await a.campaign('one');
+  const { revision, lost } = a;
+  await a.proclaim('two');
+  expect(await leads()).toBe('two');
+  await a.campaign('three');
+  expect([await leads(), a.revision, a.lost === lost]).toEqual(['three', revision, true]);
+  const modified = (await a.leader())?.modRevision;
+  await a.campaign('three');
+  expect((await a.leader())?.modRevision).toBe(modified);
+  await client.delete(a.key ?? '');
+  await expect(a.proclaim('four')).rejects.toThrow('not leader');
+  expect([a.key, await leads()]).toEqual([undefined, undefined]);
+});
+
+it('one that gives up takes its candidacy back, and one whose key is gone is not elected', async () => {
+  await a.campaign('one');
+  const abort = new AbortController();
+  const given = b.campaign('two', { signal: abort.signal });
+  await until('it to wait', async () => (await candidates()) === 2);
+  abort.abort(new Error('enough'));
+  await expect(given).rejects.toThrow('enough');
+  expect(await candidates()).toBe(1);
+  const lost = expect(b.campaign('two')).rejects.toBeInstanceOf(LeaseExpiredError);
+  await until('it to wait', async () => (await candidates()) === 2);
+  await client.delete(b.key ?? '');
+  await a.resign();
+  await lost;
+});
+
+it('observers see each leader and each of its values, from before the first', async () => {
+  const seen: string[] = [];
+  const abort = new AbortController();
+  const observed = (async () => {
+    for await (const kv of b.observe({ signal: abort.signal })) seen.push(Buffer.from(kv.value).toString());
+  })();
+  await a.campaign('one');
+  await until('the first', () => seen.length === 1);
+  await a.proclaim('two');
+  const next = b.campaign('three');
+  await until('the second', () => seen.length === 2);
+  await a.resign();
+  await next;
+  await until('the third', () => seen.length === 3);
+  expect(seen).toEqual(['one', 'two', 'three']);
+  abort.abort();
+  await observed;
+});
+
+it('observers go on with a leader whose last word was compacted', async () => {
+  await a.campaign('one');
+  for (let i = 0; i < 3; i++) await client.put('other', String(i));
+  const { header } = await client.put('other', 'last');
+  await client.compact(header?.revision ?? 0, { physical: true });
+  const seen = b.observe();
+  expect(String((await seen.next()).value?.value)).toBe('one');
+  const next = seen.next();
+  await a.proclaim('two');
+  expect(String((await next).value?.value)).toBe('two');
+  await seen.return();
+});
+
+it('observers see nobody of former times', async () => {
+  await a.campaign('old');
+  await a.resign();
+  const seen = b.observe();
+  const next = seen.next();
+  // An answer behind the one that says that nobody leads.
+  await client.get('e/');
+  await b.campaign('new');
+  expect(String((await next).value?.value)).toBe('new');
+  await seen.return();
+});

@@ -1,0 +1,89 @@
+// Locks and elections of one session take turns, and nobody is held up by an owner that is gone or by another name.
+import { beforeEach, expect, it } from 'vitest';
+import { type Client, Election, LeaseExpiredError, Mutex, Session } from '../../../../src/client/index.ts';
+import { memberForAll } from '../../../support/own-member.ts';
+import { until } from '../../../support/wait.mjs';
+
+let client: Client;
+let session: Session;
+let other: Session;
+let names = 0;
+let name: string;
+memberForAll(async (member) => {
+  client = member.client;
+  session = await Session.create(client);
+  other = await Session.create(client);
+});
+beforeEach(() => {
+  name = `m${names++}`;
+});
+const queued = async (): Promise<number> => (await client.get(`${name}/`, { prefix: true })).count;
+
+it('a lock that a Mutex of its own gave back can be tried and taken', async () => {
+  for (let i = 0; i < 3; i++) {
+    expect(await new Mutex(session, name).tryLock()).toBe(true);
+    expect(await new Mutex(session, name).tryLock()).toBe(false);
+    await new Mutex(session, name).unlock();
+  }
+  await new Mutex(session, name).lock();
+  await new Mutex(session, name).unlock();
+  await new Mutex(session, name).lock();
+});
+
+it('one whose key somebody deleted can be had by the next that tries', async () => {
+  const [a, b] = [new Mutex(session, name), new Mutex(session, name)];
+  await a.lock();
+  const { lost } = a;
+  await client.delete(a.key);
+  expect(await b.tryLock()).toBe(true);
+  expect([lost.aborted, await a.tryLock()]).toEqual([true, false]);
+  await a.unlock();
+  expect(await queued()).toBe(1);
+});
+
+it('who waits behind one that waits gets the lock when that one has lost it', async () => {
+  const [far, a, b] = [new Mutex(other, name), new Mutex(session, name), new Mutex(session, name)];
+  await far.lock();
+  const first = a.lock();
+  await until('the first to wait', async () => (await queued()) === 2);
+  const second = b.lock();
+  await far.unlock();
+  await first;
+  await client.delete(a.key);
+  await second;
+  expect(b.revision).toBeGreaterThan(a.revision);
+});
+
+it('a lock that is taken anew after it was lost leaves no key when the wait is given up', async () => {
+  const [a, far] = [new Mutex(session, name), new Mutex(other, name)];
+  await a.lock();
+  await client.delete(a.key);
+  await far.lock();
+  const abort = new AbortController();
+  const again = a.lock({ signal: abort.signal });
+  await until('it to wait', async () => (await queued()) === 2);
+  abort.abort(new Error('enough'));
+  await expect(again).rejects.toThrow('enough');
+  expect([await queued(), a.revision]).toEqual([1, 0]);
+});
+
+it('a candidate whose key is gone leaves its turn to the next', async () => {
+  const far = new Election(other, name);
+  await far.campaign('far');
+  const first = expect(new Election(session, name).campaign('first')).rejects.toBeInstanceOf(LeaseExpiredError);
+  await until('it to wait', async () => (await queued()) === 2);
+  await client.delete(`${name}/${session.lease.toString(16)}`);
+  await far.resign();
+  await first;
+  const next = new Election(session, name);
+  await next.campaign('next');
+  await client.delete(next.key as Uint8Array);
+  await expect(next.proclaim('still')).rejects.toThrow('not leader');
+  await new Election(session, name).campaign('last');
+});
+
+it('names that begin alike, or differ in their end alone, hold nobody up', async () => {
+  const locks = ['', 'x', 'x/', '/x', 'ä', 'a'].map((end) => new Mutex(session, name + end));
+  for (const lock of locks.reverse()) await lock.lock({ signal: AbortSignal.timeout(2000) });
+  await Promise.all(locks.map((lock) => lock.unlock()));
+});

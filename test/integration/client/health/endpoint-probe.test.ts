@@ -1,0 +1,197 @@
+// What `doctor` finds at an endpoint that does not serve it: each reason by itself, with servers that have just this fault.
+import { readFileSync } from 'node:fs';
+import { createServer as createHttp, type Server as HttpServer } from 'node:http';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { Maintenance } from '../../../../src/api/gen/methods.ts';
+import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
+import type { ClientOptions } from '../../../../src/client/options.ts';
+import { isHostResolvable, probeHttp, type EndpointProbe, probeEndpoint } from '../../../../src/client/health/endpoint-probe.ts';
+import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { Authority, type Pair } from '../../../support/certificates.ts';
+import { scratch } from '../../../support/member.ts';
+import { nobody } from '../../../support/nobody.ts';
+import { ScriptedMember } from '../../commands/scripted-member.ts';
+
+const place = scratch();
+let authority: Authority;
+let pair: Pair;
+beforeAll(() => {
+  authority = new Authority(join(place.dir, 'ca'));
+  pair = authority.issue('member', { san: 'IP:127.0.0.1' });
+});
+
+const open: { close(): unknown }[] = [];
+afterEach(async () => {
+  for (const one of open.splice(0)) await one.close();
+});
+async function member(options: Parameters<typeof ScriptedMember.start>[0] = {}): Promise<ScriptedMember> {
+  const one = await ScriptedMember.start(options);
+  open.push(one);
+  return one.on(Maintenance.status, () => ({ version: '3.7.1' }));
+}
+async function listening(server: Server | HttpServer): Promise<string> {
+  open.push(server);
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 3000): Promise<EndpointProbe> =>
+  probeEndpoint(endpoint, true, { client: { endpoints: [endpoint], connect: connectHttp2, ...client }, lookMs, lookup: () => Promise.resolve() });
+const files = ({ cert, key }: Pair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
+
+describe('an endpoint that serves', () => {
+  it('is told with its state, its metrics and its clock', async () => {
+    const one = await member();
+    one.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
+    const seen = await look(one.endpoint);
+    expect(seen).toMatchObject({ endpoint: one.endpoint, address: one.url, host: '127.0.0.1', secure: false, given: true });
+    expect([seen.trouble, seen.status?.version, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([undefined, '3.7.1', 1]);
+    one.pages['/metrics'] = () => '# nothing of use\n';
+    expect((await look(one.endpoint)).metrics).toBeUndefined();
+  });
+
+  it('is seen as it is when its time to answer is over', async () => {
+    const one = await member();
+    const leaders = [1, 0];
+    one.pages['/metrics'] = () => `etcd_server_has_leader ${leaders.shift()}\n`;
+    one.hold(Maintenance.status);
+    const seen = await look(one.endpoint, {}, 1000);
+    expect([seen.status, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([undefined, 0]);
+  });
+
+  it('by TLS, with the span of its certificate', async () => {
+    const one = await member({ tls: { options: files(pair) } });
+    const ca = readFileSync(authority.ca);
+    const seen = await look(one.endpoint, { tls: { ca, insecureSkipVerify: false } });
+    expect([seen.trouble, seen.address, seen.status?.version]).toEqual([undefined, `https://${one.endpoint}`, '3.7.1']);
+    const { fromMs = 0, untilMs = 0 } = seen.certificate ?? {};
+    expect(Math.round((untilMs - fromMs) / 86_400_000)).toBe(10);
+  });
+});
+
+describe('the reason', () => {
+  const reason = async (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 1500): Promise<string> => {
+    const { trouble } = await look(endpoint, client, lookMs);
+    return trouble === undefined
+      ? 'none'
+      : `${trouble.kind}: ${trouble.text}${trouble.instead === undefined ? '' : `, but ${trouble.instead}`}`;
+  };
+  const page = (body: string, path = /./): HttpServer =>
+    createHttp((request, response) => {
+      response.statusCode = path.test(request.url ?? '') ? 200 : 404;
+      response.end(response.statusCode === 200 ? body : '');
+    });
+
+  it('nobody is there', async () => {
+    expect(await reason(nobody)).toBe('refused: nothing listens there (connection refused)');
+  });
+
+  it('nobody says a word', async () => {
+    const sockets: Socket[] = [];
+    const endpoint = await listening(createServer((socket) => void sockets.push(socket.on('error', () => undefined))));
+    expect(await reason(endpoint, {}, 400)).toBe('silent: no answer within 0.4 s');
+    for (const socket of sockets) socket.destroy();
+  });
+
+  it('TLS on one side alone', async () => {
+    const [secure, plain] = [await member({ tls: { options: files(pair) } }), await member()];
+    expect(await reason(secure.endpoint)).toBe('needs-tls: it speaks TLS, and was called without');
+    expect(await reason(`https://${plain.endpoint}`)).toBe('speaks-plain: it speaks no TLS, and was called with');
+  });
+
+  it('a certificate that is not to be trusted, unless nobody minds', async () => {
+    const one = await member({ tls: { options: files(pair) } });
+    expect(await reason(`https://${one.endpoint}`)).toMatch(/^certificate: x509: certificate signed by unknown authority/);
+    expect(await reason(`https://${one.endpoint}`, { tls: { insecureSkipVerify: true } })).toBe('none');
+  });
+
+  it('a client without a certificate', async () => {
+    const options = { ...files(pair), ca: readFileSync(authority.ca), requestCert: true, rejectUnauthorized: true };
+    const one = await member({ tls: { options } });
+    const tls = { ca: readFileSync(authority.ca), insecureSkipVerify: false };
+    expect(await reason(one.endpoint, { tls })).toBe('client-certificate: it refuses the certificate that it was shown, or wants one');
+    expect(await reason(one.endpoint, { tls: { ...tls, ...files(pair) } })).toBe('none');
+  });
+
+  it('the port for other members', async () => {
+    const members = '[{"id":1,"peerURLs":["http://a:1"],"name":"m","clientURLs":["http://a:2","http://a:3"]}]';
+    expect(await reason(await listening(page(members, /^\/members$/)))).toBe(
+      'peer-port: this is the port for other members, but http://a:2',
+    );
+    expect(await reason(await listening(page('{"peerURLs":[]}', /^\/members$/)))).toBe('peer-port: this is the port for other members');
+    // Of several members, the one that is known by this URL.
+    const asked = createHttp(({ url, headers }, response) => {
+      response.statusCode = url === '/members' ? 200 : 404;
+      response.end(`${members.slice(0, -1)},{"id":2,"peerURLs":["http://${headers.host}"],"name":"n","clientURLs":["http://b:2"]}]`);
+    });
+    expect(await reason(await listening(asked))).toBe('peer-port: this is the port for other members, but http://b:2');
+  });
+
+  it('something else altogether, or a member that fails', async () => {
+    expect(await reason(await listening(page('<html>')))).toBe('not-etcd: something answers there that is no etcd');
+    const one = await member();
+    one.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
+    const refused: readonly (readonly [Status, string])[] = [
+      [errors.corrupt, `failing: ${errors.corrupt.message}`],
+      [errors.permissionDenied, `login: ${errors.permissionDenied.message}`],
+      [errors.userEmpty, `login: ${errors.userEmpty.message}`],
+      [errors.invalidAuthToken, `login: ${errors.invalidAuthToken.message}`],
+    ];
+    for (const [status, text] of refused) {
+      one.on(Maintenance.status, () => {
+        throw new RpcError(status);
+      });
+      expect(await reason(one.endpoint)).toBe(text);
+    }
+  });
+});
+
+describe('a clock', () => {
+  it.each([
+    [0, 0],
+    [90_000, 90_000],
+    [-90_000, -89_000],
+  ])('that is %d ms ahead is told by as much as is certain', async (aheadMs, atLeast) => {
+    const endpoint = await listening(
+      createHttp((_request, response) => {
+        response.setHeader('date', new Date(Date.now() + aheadMs).toUTCString());
+        response.end();
+      }),
+    );
+    const target = { text: endpoint, address: endpoint, secure: false, unix: false };
+    const { clockAheadMs = NaN, code } = await probeHttp(target, '/', {
+      client: { endpoints: [endpoint] },
+      lookMs: 3000,
+    });
+    expect(code).toBe(200);
+    // The time that the answer took, and the parts of a second that a date leaves out, are not certain.
+    expect(Math.abs(clockAheadMs - atLeast)).toBeLessThanOrEqual(aheadMs === 0 ? 0 : 1500);
+  });
+});
+
+describe('a name', () => {
+  const failing = (code: string) => () => Promise.reject(Object.assign(new Error('x'), { code }));
+  it.each<readonly [string, () => Promise<unknown>, boolean]>([
+    ['that has an address', () => Promise.resolve(), true],
+    ['that there is not', failing('ENOTFOUND'), false],
+    ['without an address', failing('ENODATA'), false],
+    ['that the resolver fails at', failing('ESERVFAIL'), true],
+    ['that the resolver is silent of', () => new Promise(() => undefined), true],
+  ])('%s', async (_what, lookup, has) => {
+    expect(await isHostResolvable('name', { client: { endpoints: [] }, lookMs: 50, lookup })).toBe(has);
+  });
+
+  it('without an address is not called', async () => {
+    const client = { endpoints: [], connect: connectHttp2 };
+    const seen = await probeEndpoint('gone.test:1', false, { client, lookMs: 3000, lookup: failing('ENOTFOUND') });
+    expect(seen).toEqual({
+      endpoint: 'gone.test:1',
+      address: 'http://gone.test:1',
+      host: 'gone.test',
+      secure: false,
+      given: false,
+      trouble: { kind: 'unknown-name', text: 'the name gone.test has no address' },
+    });
+  });
+});

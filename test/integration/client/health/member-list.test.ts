@@ -1,0 +1,61 @@
+// Who is asked for the list of members when the first endpoint does not answer.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { errors, RpcError } from '../../../../src/api/status.ts';
+import { refetchMembersIfPartitioned, fetchMemberList } from '../../../../src/client/health/member-list.ts';
+import { checkCluster } from '../../../../src/client/health/cluster-check.ts';
+import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { ScriptedMember } from '../../commands/scripted-member.ts';
+
+let first: ScriptedMember;
+let second: ScriptedMember;
+beforeEach(async () => {
+  [first, second] = [await ScriptedMember.start(), await ScriptedMember.start()];
+  second.on(Cluster.memberList, () => ({ header: { clusterId: 7n }, members: [{ ID: 2n, name: 'm2' }] }));
+});
+afterEach(async () => void (await Promise.all([first.close(), second.close()])));
+const list = (): ReturnType<typeof fetchMemberList> => fetchMemberList({ connect: connectHttp2, endpoints: [first.endpoint, second.endpoint] }, 20_000);
+
+it('the next one, when the first holds the call', async () => {
+  first.hold(Cluster.memberList);
+  const { members, clusterId } = await list();
+  expect([members.map((m) => m.name), clusterId]).toEqual([['m2'], 7n]);
+});
+
+it('the next one, when the first refuses', async () => {
+  first.on(Cluster.memberList, () => {
+    throw new RpcError(errors.invalidAuthToken);
+  });
+  expect((await list()).members.map((m) => m.name)).toEqual(['m2']);
+});
+
+it('nobody else: the first reason is told', async () => {
+  const refuse = (error: typeof errors.invalidAuthToken) => () => {
+    throw new RpcError(error);
+  };
+  first.on(Cluster.memberList, refuse(errors.invalidAuthToken));
+  second.on(Cluster.memberList, refuse(errors.permissionDenied));
+  await expect(list()).rejects.toThrow(errors.invalidAuthToken.message);
+});
+
+it('those that know a leader are asked again, when another one is cut off', async () => {
+  const visit = (endpoint: string, leader: bigint) => ({
+    endpoint,
+    status: { ...Maintenance.status.response.decode(new Uint8Array()), leader },
+  });
+  const now = async (leader: bigint, clusterId = 7n) => {
+    const visits = [visit(first.endpoint, leader), visit(second.endpoint, 2n)];
+    return (await refetchMembersIfPartitioned({ connect: connectHttp2, endpoints: [first.endpoint] }, clusterId, visits, 20_000))?.members.map(
+      (m) => m.name,
+    );
+  };
+  expect(await now(0n)).toEqual(['m2']);
+  expect(await now(2n)).toBeUndefined();
+  // The endpoint of another cluster lists that one's members.
+  expect(await now(0n, 8n)).toBeUndefined();
+});
+
+it('a gRPC proxy, which lists itself: nobody can tell who is there', async () => {
+  first.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [first.url] }] }));
+  await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toThrow('a gRPC proxy answers');
+});

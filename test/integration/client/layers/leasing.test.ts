@@ -1,0 +1,495 @@
+// Keys whose reads are answered here: always what the members would say, for as long as nobody else writes them.
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { type CallLayer, PassThroughLayer } from '../../../../src/client/layers/layer.ts';
+import { Client, compare, op, prefixEnd, withLeasing } from '../../../../src/client/index.ts';
+import type { LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import * as rpc from '../../../../src/api/gen/methods.ts';
+import { errors } from '../../../../src/api/status.ts';
+import type { ClientStream } from '../../../../src/wire/channel.ts';
+import { memberForAll } from '../../../support/own-member.ts';
+import { until } from '../../../support/wait.mjs';
+
+/** What goes to the members; a test may hold a call up before it is sent, or its answer. */
+class Spy extends PassThroughLayer {
+  readonly calls: string[] = [];
+  /** The streams on which the session is renewed, and keys that are owned are watched. */
+  renewals: ClientStream<unknown, LeaseKeepAliveResponse> | undefined;
+  watches: ClientStream<unknown, unknown> | undefined;
+  override stream: CallLayer['stream'] = async (method, options) => {
+    const opened = await this.below.stream(method, options);
+    if (method.name === 'LeaseKeepAlive') this.renewals = opened.stream as unknown as typeof this.renewals;
+    if (method.name === 'Watch') this.watches = opened.stream as unknown as typeof this.watches;
+    return opened;
+  };
+  before: (() => Promise<unknown>) | undefined;
+  after: (() => Promise<unknown>) | undefined;
+  override call: CallLayer['call'] = async (method, request, options) => {
+    const [before, after] = [this.before, this.after];
+    [this.before, this.after] = [undefined, undefined];
+    this.calls.push(method.name);
+    await before?.();
+    const answer = await this.below.call(method, request, options);
+    await after?.();
+    return answer;
+  };
+}
+function gate(): { readonly wait: () => Promise<void>; readonly open: () => void; readonly reached: Promise<void> } {
+  let [open, reach] = [(): void => undefined, (): void => undefined];
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  const reached = new Promise<void>((resolve) => (reach = resolve));
+  return { open, reached, wait: () => (reach(), opened) };
+}
+
+let plain: Client;
+let spy: Spy;
+let client: ReturnType<typeof withLeasing>;
+let round = 0;
+/** A key of this test alone, and the prefix of its leases. */
+let k: string;
+let prefix: string;
+
+memberForAll((member) => (plain = member.client));
+beforeEach(() => {
+  [k, prefix] = [`k${++round}/`, `leases${round}/`];
+  spy = new Spy(plain.connection);
+  client = withLeasing(new Client(spy), prefix);
+});
+
+const leases = async (): Promise<number> => (await plain.get(prefix, { prefix: true, countOnly: true })).count;
+/** The calls that went to the members since the last look. */
+const asked = (): string[] => spy.calls.splice(0);
+async function own(...keys: string[]): Promise<void> {
+  for (const key of keys) await client.get(key);
+  expect(client.connection.ownedKeys).toBe(keys.length);
+  asked();
+}
+/** The pair is told from memory, and is what the members have. */
+async function remembers(key = k): Promise<void> {
+  const wanted = await plain.getOne(key);
+  asked();
+  expect(await client.getOne(key)).toEqual(wanted);
+  expect(asked()).toEqual([]);
+}
+
+describe('an owned key', () => {
+  it.each([{}, { keysOnly: true }, { countOnly: true }, { limit: 1 }])('is told as by a member: %j', async (options) => {
+    await plain.put(k, 'v');
+    for (const key of [k, `${k}none`]) {
+      // The first answer comes from a member, the second does not.
+      const first = await client.get(key, options);
+      asked();
+      const second = await client.get(key, options);
+      expect([asked(), client.connection.ownedKeys]).toEqual([[], key === k ? 1 : 2]);
+      const wanted = await plain.get(key, options);
+      expect([first, second]).toEqual([wanted, wanted]);
+    }
+  });
+
+  it('is told from memory also when an old answer would do', async () => {
+    await own(k);
+    await client.get(k, { serializable: true });
+    expect(asked()).toEqual([]);
+  });
+
+  it('is remembered as it was written here', async () => {
+    await own(k);
+    for (const value of ['1', '2', '3']) {
+      await client.put(k, value);
+      await remembers();
+    }
+    expect((await client.put(k, '4', { prevKv: true })).prevKv?.value.toString()).toBe('3');
+    const { deleted, header } = await client.delete(k);
+    expect([deleted, header?.revision]).toEqual([1, (await plain.get(k)).header?.revision]);
+    await remembers();
+    await client.put(k, '5');
+    await remembers();
+  });
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['a put that keeps the value', () => client.put(k, '', { ignoreValue: true })],
+    ['a put that keeps the lease', () => client.put(k, 'new', { ignoreLease: true })],
+    [
+      'a transaction',
+      () =>
+        client
+          .txn()
+          .if(compare.version(k, '>', 0))
+          .then(op.put(k, 'new'))
+          .commit(),
+    ],
+    [
+      'a transaction that changed nothing',
+      () =>
+        client
+          .txn()
+          .if(compare.version(k, '=', 0))
+          .then(op.put(k, 'new'))
+          .commit(),
+    ],
+    [
+      'a transaction within one',
+      () =>
+        client
+          .txn()
+          .else()
+          .then(op.txn(client.txn().then(op.delete(k))))
+          .commit(),
+    ],
+  ])('is read once more after %s', async (_, write) => {
+    await plain.put(k, 'v');
+    await own(k);
+    await write();
+    asked();
+    expect(await client.getOne(k)).toEqual(await plain.getOne(k));
+    expect(asked()).toEqual(['Txn']);
+    await remembers();
+    expect(client.connection.ownedKeys).toBe(1);
+  });
+
+  it('is nobody’s once it has a lease: it may go without a writer', async () => {
+    await own(k);
+    const { ID: lease } = await client.grantLease(60);
+    await client.put(k, 'v', { lease });
+    expect(client.connection.ownedKeys).toBe(0);
+    await until('it to be given back', async () => (await leases()) === 0);
+    expect([await client.getText(k), client.connection.ownedKeys]).toEqual(['v', 0]);
+    await client.revokeLease(lease);
+    expect(await client.getText(k)).toBeUndefined();
+  });
+});
+
+it.each<[string, Parameters<Client['get']>[1]]>([
+  ['a prefix', { prefix: true }],
+  ['an old revision', { revision: 1 }],
+  ['whatever this member has', { serializable: true }],
+])('a read of %s is the members’ to answer', async (_, options) => {
+  await client.get(k, options);
+  expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
+});
+
+it.each(['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'])('so is one by %s', async (border) => {
+  await client.call(rpc.KV.range, { key: Buffer.from(k), [border]: 1 });
+  expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
+});
+
+describe('while something is under way', () => {
+  it('a key that is being written is read from the members; one whose write failed is no longer owned', async () => {
+    await client.put(k, '1');
+    await own(k);
+    const held = gate();
+    spy.before = held.wait;
+    const put = client.put(k, '2');
+    await held.reached;
+    expect([await client.getText(k), asked()]).toEqual(['1', ['Txn', 'Range']]);
+    held.open();
+    await put;
+    await remembers();
+    spy.after = () => Promise.reject(new Error('connection lost'));
+    await expect(client.put(k, '3')).rejects.toThrow('connection lost');
+    expect([client.connection.ownedKeys, await client.getText(k)]).toEqual([0, '3']);
+  });
+
+  it('what was read before a write of this client is not remembered behind it', async () => {
+    await plain.put(k, '1');
+    const held = gate();
+    // The session comes first.
+    await own(`${k}other`);
+    spy.after = held.wait;
+    const first = client.getText(k);
+    await held.reached;
+    await client.put(k, '2');
+    held.open();
+    expect(await first).toBe('1');
+    expect(await client.getText(k)).toBe('2');
+    await remembers();
+  });
+
+  it.each([1, 2])('of writes that overlap the last one counts, whichever is answered first: %i', async (first) => {
+    await client.put(k, '0');
+    await own(k);
+    const held = [gate(), gate()] as const;
+    const puts = [];
+    for (const [i, g] of held.entries()) {
+      spy.after = g.wait;
+      puts.push(client.put(k, String(i + 1)));
+      await g.reached;
+    }
+    for (const i of first === 1 ? [0, 1] : [1, 0]) {
+      held[i]?.open();
+      await puts[i];
+    }
+    expect(await client.getOne(k)).toEqual(await plain.getOne(k));
+    await remembers();
+  });
+
+  it('nothing is taken for a client that gives everything back meanwhile', async () => {
+    await own(`${k}other`);
+    const held = gate();
+    spy.after = held.wait;
+    const read = client.getText(k);
+    await held.reached;
+    await client.connection.release();
+    held.open();
+    await read;
+    expect([client.connection.ownedKeys, await leases()]).toEqual([0, 0]);
+  });
+
+  it('two who read a key for the first time have one lease of it', async () => {
+    await plain.put(k, '1');
+    const both = await Promise.all([client.getText(k), client.getText(k)]);
+    expect([both, client.connection.ownedKeys, await leases()]).toEqual([['1', '1'], 1, 1]);
+    await remembers();
+  });
+});
+
+describe('somebody else', () => {
+  it('who writes a key has it for two seconds at least', async () => {
+    // A hundredth as fast: a machine that stands still for a while must not end the rest.
+    const now = performance.now.bind(performance);
+    const began = now();
+    let ahead = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + (now() - began) / 100 + ahead);
+    await own(k);
+    const other = withLeasing(plain, prefix);
+    await other.put(k, 'other');
+    expect(client.connection.ownedKeys).toBe(0);
+    expect([await client.getText(k), asked().includes('Range'), client.connection.ownedKeys]).toEqual(['other', true, 0]);
+    ahead += 2000;
+    expect([await client.getText(k), client.connection.ownedKeys]).toEqual(['other', 1]);
+    clock.mockRestore();
+    await remembers();
+    await other.connection.release();
+  });
+
+  it('who holds a lease is asked to let go, and waited for', async () => {
+    const { ID: lease } = await plain.grantLease(60);
+    await plain.put(`${prefix}${k}`, '', { lease });
+    const put = client.put(k, '1');
+    await until('the question', async () => (await plain.getText(`${prefix}${k}`)) === 'REVOKE');
+    // It goes with its owner all the same.
+    expect((await plain.getOne(`${prefix}${k}`))?.lease).toBe(lease);
+    expect(await plain.getText(k)).toBeUndefined();
+    await plain.delete(`${prefix}${k}`);
+    await put;
+    expect(await plain.getText(k)).toBe('1');
+  });
+
+  it('who does not let go is waited for as long as the caller wants', async () => {
+    await plain.put(`${prefix}${k}`, '');
+    await expect(client.put(k, '1', { timeoutMs: 60 })).rejects.toMatchObject({ reason: 'contextDeadlineExceeded' });
+    const version = async (): Promise<number> => (await plain.getOne(`${prefix}${k}`))?.version ?? 0;
+    const before = await version();
+    const abort = new AbortController();
+    const put = client.put(k, '1', { signal: abort.signal });
+    await until('the question', async () => (await version()) > before);
+    abort.abort(new Error('enough'));
+    await expect(put).rejects.toThrow('enough');
+    expect(await plain.getText(k)).toBeUndefined();
+  });
+
+  it('who deletes the lease of a key has it forgotten here', async () => {
+    await own(k);
+    await plain.delete(`${prefix}${k}`);
+    await until('it to be forgotten', () => client.connection.ownedKeys === 0);
+  });
+});
+
+describe('a range that is deleted', () => {
+  const keys = ['a', 'b', 'c', 'd'];
+  it.each<[string, { prefix?: boolean; fromKey?: boolean; end?: string }, string, string[]]>([
+    ['up to an end', { end: 'c' }, 'b', ['a', 'c', 'd']],
+    ['from a key on', { fromKey: true }, 'c', ['a', 'b']],
+    ['one key', {}, 'b', ['a', 'b', 'c', 'd']],
+  ])('%s takes the keys in it, and no others', async (_, span, from, kept) => {
+    // The others of this file have keys behind these.
+    const own4 = keys.map((x) => `z${k}${x}`);
+    for (const key of own4) await plain.put(key, 'v');
+    await own(...own4);
+    const end = span.end === undefined ? undefined : `z${k}${span.end}`;
+    await client.delete(`z${k}${from}`, { ...span, end });
+    expect(client.connection.ownedKeys).toBe(kept.length);
+    for (const key of own4) expect(await client.getOne(key)).toEqual(await plain.getOne(key));
+    asked();
+    for (const x of kept) await client.get(`z${k}${x}`);
+    expect(asked()).toEqual([]);
+  });
+
+  it('is one for all whose keys lie in it', async () => {
+    const other = withLeasing(plain, prefix);
+    for (const x of keys) await plain.put(k + x, 'v');
+    await own(`${k}a`, `${k}c`);
+    for (const x of ['b', 'd']) await other.get(k + x);
+    expect((await client.delete(k, { prefix: true })).deleted).toBe(4);
+    expect([client.connection.ownedKeys, other.connection.ownedKeys]).toEqual([0, 0]);
+    await other.connection.release();
+  });
+});
+
+it('a transaction over keys of several owners leaves the own ones where they are', async () => {
+  const other = withLeasing(plain, prefix);
+  await own(k);
+  await other.get(`${k}2`);
+  await client
+    .txn()
+    .then(op.put(k, '1'), op.put(`${k}2`, '1'))
+    .commit();
+  expect([client.connection.ownedKeys, other.connection.ownedKeys]).toEqual([1, 0]);
+  expect(await client.getText(k)).toBe('1');
+  await other.connection.release();
+});
+
+it('a key of one letter is a key', async () => {
+  await client.get('k');
+  expect(client.connection.ownedKeys).toBe(1);
+  await client.connection.release();
+});
+
+describe('the session', () => {
+  it('that cannot be had is tried again with the next read', async () => {
+    spy.before = () => Promise.reject(new Error('away'));
+    await expect(client.get(k)).rejects.toThrow('away');
+    await own(k);
+  });
+
+  it('that is lost takes all keys with it, and there is another for the next', async () => {
+    await own(k, `${k}2`);
+    const leaseOf = async (): Promise<bigint> => (await plain.getOne(`${prefix}${k}`))?.lease ?? 0n;
+    const lost = await leaseOf();
+    await plain.revokeLease(lost);
+    await until('the keys to be forgotten', () => client.connection.ownedKeys === 0);
+    // The session does not know yet: reads go on without it.
+    expect([await client.getText(k), client.connection.ownedKeys]).toEqual([undefined, 0]);
+    spy.renewals?.onMessage?.({ header: undefined, ID: lost, TTL: 0 });
+    await client.get(k);
+    expect(client.connection.ownedKeys).toBe(1);
+    expect(await leaseOf()).not.toBe(lost);
+    // One that is lost takes the keys along, though nobody has deleted their leases.
+    spy.renewals?.onMessage?.({ header: undefined, ID: await leaseOf(), TTL: 0 });
+    expect(client.connection.ownedKeys).toBe(0);
+  });
+
+  it('ends at release, and nothing is owned from then on', async () => {
+    await own(k);
+    await client.connection.release();
+    expect([client.connection.ownedKeys, await leases()]).toEqual([0, 0]);
+    await client.put(k, '1');
+    expect([await client.getText(k), client.connection.ownedKeys, await leases()]).toEqual(['1', 0, 0]);
+    expect((await client.get(prefixEnd(Buffer.from(k)))).count).toBe(0);
+  });
+});
+
+describe('what is owned', () => {
+  it('is told as of the last write', async () => {
+    await own(k);
+    await client.put(k, '1');
+    asked();
+    const { header } = await client.get(k);
+    expect(asked()).toEqual([]);
+    expect(header).toEqual((await plain.get(k)).header);
+  });
+
+  it('is one client’s: another reads it from the members each time', async () => {
+    const other = withLeasing(plain, prefix);
+    await plain.put(k, '1');
+    await other.get(k);
+    for (const value of ['1', '2']) {
+      await other.put(k, value);
+      expect([await client.getText(k), client.connection.ownedKeys]).toEqual([value, 0]);
+    }
+    expect(other.connection.ownedKeys).toBe(1);
+    await other.connection.release();
+  });
+
+  it('is read each time from when a transaction gave it a lease of its own', async () => {
+    await own(k);
+    const { ID: lease } = await client.grantLease(60);
+    await client
+      .txn()
+      .then(op.put(k, 'v', { lease }))
+      .commit();
+    expect(await client.getText(k)).toBe('v');
+    await client.revokeLease(lease);
+    expect(await client.getText(k)).toBeUndefined();
+  });
+
+  it('is nothing any more, at once, when all is given back', async () => {
+    await own(k);
+    const released = client.connection.release();
+    expect(client.connection.ownedKeys).toBe(0);
+    await released;
+  });
+
+  it('is not trusted when it can no longer be watched', async () => {
+    await own(k);
+    await until('the watch', () => spy.watches?.onEnd !== undefined);
+    spy.watches?.onEnd?.(errors.permissionDenied);
+    expect(client.connection.ownedKeys).toBe(0);
+    spy.watches?.cancel();
+  });
+});
+
+describe('a key is given back', () => {
+  it('when it was taken behind a write of this client', async () => {
+    await own(`${k}other`);
+    const held = gate();
+    spy.before = held.wait;
+    const read = client.getText(k);
+    await held.reached;
+    await client.put(k, '2');
+    held.open();
+    expect([await read, client.connection.ownedKeys]).toEqual(['2', 1]);
+    await until('its lease to go', async () => (await leases()) === 1);
+  });
+
+  it('once a member is there to be told', async () => {
+    await own(k);
+    spy.before = () => Promise.reject(new Error('away'));
+    await plain.put(`${prefix}${k}`, 'REVOKE', { ignoreLease: true });
+    await until('its lease to go', async () => (await leases()) === 0);
+    expect(client.connection.ownedKeys).toBe(0);
+  });
+
+  it('for a range that is deleted, and rests for two seconds', async () => {
+    // A hundredth as fast, as above.
+    const now = performance.now.bind(performance);
+    const began = now();
+    let ahead = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + (now() - began) / 100 + ahead);
+    try {
+      await own(`${k}a`);
+      await client.delete(k, { prefix: true });
+      await client.get(`${k}a`);
+      expect(client.connection.ownedKeys).toBe(0);
+      ahead += 2000;
+      await client.get(`${k}a`);
+      expect(client.connection.ownedKeys).toBe(1);
+    } finally {
+      clock.mockRestore();
+    }
+  });
+});
+
+it('a range that ends with one letter is no open one', async () => {
+  await plain.put('y', 'v');
+  await own('y');
+  await client.delete('w', { end: 'x' });
+  asked();
+  expect([await client.getText('y'), asked(), client.connection.ownedKeys]).toEqual(['v', [], 1]);
+  await client.connection.release();
+});
+
+it('a process that was paused for longer than its lease lives asks the members', async () => {
+  await plain.put(`${k}a`, 'old');
+  await own(`${k}a`);
+  await plain.put(`${k}a`, 'new');
+  asked();
+  const now = performance.now();
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(now + 61_000);
+  try {
+    expect(await client.getText(`${k}a`)).toBe('new');
+    expect(asked()).not.toEqual([]);
+  } finally {
+    clock.mockRestore();
+  }
+  await client.connection.release();
+});

@@ -1,0 +1,175 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { errors, RpcError } from '../../../../src/api/status.ts';
+import { EtcdError } from '../../../../src/client/errors.ts';
+import type { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { runContinuousBackup } from '../../../../src/commands/backup/continuous.ts';
+import { ChangeStream } from '../../../../src/backup/continuous/change-stream.ts';
+import { SegmentWriter } from '../../../../src/backup/continuous/segment-writer.ts';
+import { ReplicationLag } from '../../../../src/backup/continuous/replication-lag.ts';
+import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { Desk } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
+
+afterEach(() => {
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+});
+
+const flagsFor = (dir: string, endpoints: readonly string[]): object => ({
+  has: () => false,
+  given: () => false,
+  bool: (name: string) => name === 'insecure-transport',
+  int: () => 0,
+  duration: () => 0,
+  string: (name: string) => (name === 'to' ? dir : ''),
+  strings: (name: string) => (name === 'endpoints' ? endpoints : []),
+});
+
+it('ends a minute after the signal at the latest, although nothing answers', { timeout: 60_000 }, async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  const place = scratch();
+  const stop = new AbortController();
+  const told: unknown[] = [];
+  let begun = (): void => undefined;
+  const asked = new Promise<void>((resolve) => (begun = resolve));
+  const client = (): Promise<never> => {
+    begun();
+    return new Promise(() => undefined);
+  };
+  const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? place.dir : '') };
+  const inv = { flags, program: { env: {} }, client } as unknown as CommandInvocation;
+  const running = runContinuousBackup(inv, {
+    key: undefined,
+    stop: stop.signal,
+    everyMs: 1000,
+    makeBase: () => Promise.reject(new Error('no backup is due')),
+    tell: (error) => {
+      told.push(error);
+      if (!stop.signal.aborted) throw error;
+    },
+    clock: new RealClock(),
+  });
+  await Promise.race([asked, running]);
+  stop.abort();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(await running).toBe(false);
+  expect(told.map(String)).toEqual([expect.stringContaining('the last changes may be missing')]);
+  place.remove();
+});
+
+it('logs in again when the cluster does not answer: a restored etcd waits for the raft index in the token', async () => {
+  const place = scratch();
+  const stop = new AbortController();
+  const forgetToken = vi.fn(() => true);
+  const connection = {
+    endpoints: ['a'],
+    call: () => Promise.reject(new RpcError(errors.contextDeadlineExceeded)),
+    forgetToken,
+  };
+  const flags = flagsFor(place.dir, ['127.0.0.1:1']);
+  const inv = { flags, program: { env: {} }, client: () => Promise.resolve({ connection }), commandTimeoutMs: 1000 };
+  await runContinuousBackup(inv as unknown as CommandInvocation, {
+    key: undefined,
+    stop: stop.signal,
+    everyMs: 1000,
+    makeBase: () => Promise.reject(new Error('no backup is due')),
+    tell: () => stop.abort(),
+    clock: new RealClock(),
+  });
+  expect(forgetToken).toHaveBeenCalled();
+  place.remove();
+});
+
+describe('with a member', () => {
+  const place = scratch();
+  let inv: CommandInvocation;
+  beforeAll(async () => {
+    const { member } = await Desk.open();
+    const flags = flagsFor(place.dir, member.endpoints);
+    const client = (): Promise<unknown> => Promise.resolve(member.client);
+    inv = { flags, program: { env: {} }, client, commandTimeoutMs: 5000 } as unknown as CommandInvocation;
+  });
+  afterAll(() => place.remove());
+
+  /** Shortens every pause, except those of a minute and more. */
+  const clock = new RealClock();
+  clock.after = (ms, fn) => new RealClock().after(ms < 60_000 ? Math.min(ms, 20) : ms, fn);
+
+  it('says in words that it was stopped during its first whole backup', async () => {
+    const stop = new AbortController();
+    const told: unknown[] = [];
+    const isWhole = await runContinuousBackup(inv, {
+      key: undefined,
+      stop: stop.signal,
+      everyMs: 60_000,
+      // A real one gives up at once, too, in the middle of its work.
+      makeBase: () => {
+        stop.abort();
+        return Promise.reject(stop.signal.reason as Error);
+      },
+      tell: (error) => told.push(error),
+      clock,
+    });
+    expect([isWhole, told.map(String)]).toEqual([false, [expect.stringContaining('stopped before the first full backup')]]);
+  });
+
+  it('asks the cluster on while the place does not answer, so that changes do not count as late', async () => {
+    const stop = new AbortController();
+    const asked = vi.spyOn(ReplicationLag.prototype, 'saw');
+    let answer = (): void => undefined;
+    const hangs = new Promise<void>((resolve) => (answer = resolve));
+    const cover = vi.spyOn(SegmentWriter.prototype, 'cover').mockResolvedValueOnce(undefined).mockReturnValue(hangs);
+    const running = runContinuousBackup(inv, {
+      key: undefined,
+      stop: stop.signal,
+      everyMs: 60_000,
+      makeBase: () => new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
+      tell: () => undefined,
+      clock,
+    });
+    await until('the place to hang', () => cover.mock.calls.length > 1);
+    const { length } = asked.mock.calls;
+    await until('further answers', () => asked.mock.calls.length > length + 1);
+    stop.abort();
+    answer();
+    await running;
+  });
+
+  it('does not blame the connection for a watch that is refused once, as during an election', async () => {
+    const stop = new AbortController();
+    const told: string[] = [];
+    const follow = vi.spyOn(ChangeStream.prototype, 'follow');
+    follow.mockRejectedValueOnce(new EtcdError(new RpcError(errors.timeoutDueToLeaderFail), inv.flags.strings('endpoints')[0] ?? ''));
+    const running = runContinuousBackup(inv, {
+      key: undefined,
+      stop: stop.signal,
+      everyMs: 60_000,
+      makeBase: () => new Promise((_, reject) => stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error))),
+      tell: (error) => told.push(String(error)),
+      clock,
+    });
+    await until('the next watch', () => follow.mock.calls.length > 1);
+    stop.abort();
+    await running;
+    expect(told).toEqual([expect.stringContaining('stopped before the first full backup')]);
+  });
+
+  it('soon tries again to make the first whole backup', async () => {
+    const stop = new AbortController();
+    let attempts = 0;
+    await runContinuousBackup(inv, {
+      key: undefined,
+      stop: stop.signal,
+      everyMs: 3_600_000,
+      makeBase: () => {
+        if (++attempts === 3) stop.abort();
+        return Promise.reject(new CommandError(ExitCode.Error, 'no member gives a snapshot'));
+      },
+      tell: () => undefined,
+      clock,
+    });
+    expect(attempts).toBe(3);
+  });
+});

@@ -1,0 +1,408 @@
+// `cluster rescue`: what it says of the logs that are left, whom it asks before, and what it does after a yes. Reading and writing of directories has
+// its own tests.
+import { resolve } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { errors, RpcError } from '../../../../src/api/status.ts';
+import { otherSettingsHint } from '../../../../src/commands/text/start-commands.ts';
+import * as offline from '../../../../src/commands/util/offline.ts';
+import type { SurvivingMember } from '../../../../src/commands/util/offline.ts';
+import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { nobody } from '../../../support/nobody.ts';
+import { ScriptedMember } from '../scripted-member.ts';
+
+type Members = SurvivingMember['members'];
+const member = (id: bigint, name: string, more: Partial<Members[number]> = {}): Members[number] => ({
+  id,
+  name,
+  peerUrls: [`http://${nobody}`],
+  clientUrls: [],
+  isLearner: false,
+  ...more,
+});
+const served = [`http://${nobody}`, `https://${nobody}`];
+const three: Members = [member(1n, 'm1', { clientUrls: served }), member(2n, 'm2'), member(3n, 'm3')];
+
+/** What lies in `/mN`: a log with entries of these terms. */
+const log = (id: bigint, terms: readonly number[], more: Partial<SurvivingMember> = {}): SurvivingMember => ({
+  dataDir: `/m${id}`,
+  memberId: id,
+  clusterId: 0xcn,
+  members: three,
+  removed: new Set(),
+  rescuedFrom: undefined,
+  lost: undefined,
+  lastTerm: terms.at(-1) ?? 0,
+  lastIndex: terms.length,
+  commit: terms.length,
+  termAt: (index) => terms[index - 1],
+  ...more,
+});
+
+let logs: readonly SurvivingMember[];
+let made: unknown[];
+beforeEach(() => {
+  made = [];
+  vi.spyOn(offline, 'readSurvivingMember').mockImplementation((_tool, dir, walDir) => {
+    const found = logs.find((l) => l.dataDir === dir);
+    return found === undefined ? Promise.reject(new offline.OfflineToolError(`no ${dir}${walDir}`)) : Promise.resolve(found);
+  });
+  vi.spyOn(offline, 'measureRescueCopySpace').mockResolvedValue({ bytes: 102e6, freeBytes: 159e6 });
+  vi.spyOn(offline, 'forceSingleMemberCluster').mockImplementation((_tool, options) => {
+    made.push(options);
+    return Promise.resolve(options.copy);
+  });
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+const rescue = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
+  commandLine(['cluster', 'rescue', ...words], options);
+
+describe('the report', () => {
+  it('tells of each log, the newest first, and of all that would be lost', async () => {
+    const members = [...three, member(0xabcn, ''), member(5n, 'm5', { isLearner: true })];
+    logs = [log(1n, [1, 1, 2, 3, 3], { members, commit: 3 }), log(2n, [1, 1, 2, 2, 2, 2], { members })];
+    expect(await rescue(['/m2', '/m1', '--dry-run'])).toMatchObject({
+      code: 0,
+      stderr: '',
+      stdout: `Cluster c, 5 members:
+  m1: log up to index 5 of term 3, the newest (/m1)
+  m2: log up to index 6 of term 2 (/m2)
+  abc, m3, m5: no data directory given, and no answer
+
+Going on with m1 alone:
+  Everything on its log is kept, also its end (2 entries), of which it did not know yet whether a majority had it.
+  m2 has 3 entries of an older term that are lost: no majority ever had them, so nobody was told that they were written.
+  Writes that only abc, m3, m5 had are lost; how many cannot be told from here.
+  No answer is no proof: if they serve where this machine does not reach them, two clusters go on, each with its own writes.
+  No members any more: abc, m2, m3, m5. They can join again, with empty data directories.
+  One member is left then, and none may fail until others have joined.
+  Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
+`,
+    });
+  });
+
+  it('says which log lacks acknowledged writes', async () => {
+    logs = [log(1n, [1, 1], { lost: 'an old copy was put in its place' })];
+    expect((await rescue(['/m1', '--dry-run'])).stdout).toContain(
+      'm1: log up to index 2 of term 1 (/m1)\n    It lacks writes that were acknowledged: an old copy was put in its place\n',
+    );
+  });
+
+  it('says whose log --wal-dir has named', async () => {
+    logs = [log(2n, [1, 1], { dataDir: '/m1' })];
+    expect((await rescue(['/m1', '--wal-dir=/wal', '--dry-run'])).stdout).toContain('The log in /wal is that of m2: check that /m1 is');
+  });
+
+  it('says when a majority is left after all', async () => {
+    logs = [log(1n, [1, 1], { commit: 1 }), log(3n, [1, 1])];
+    expect((await rescue(['/m1', '/m3', '--dry-run'])).stdout).toBe(`Cluster c, 3 members:
+  m1: log up to index 2 of term 1, the newest (/m1)
+  m3: log up to index 2 of term 1 (/m3)
+  m2: no data directory given, and no answer
+
+m1, m3 are a majority: started with their data at their old addresses they serve, and nothing is lost.
+
+Going on with m1 alone:
+  Everything on its log is kept, also its end (1 entry), of which it did not know yet whether a majority had it.
+  Writes that only m2 had are lost; how many cannot be told from here.
+  No answer is no proof: if they serve where this machine does not reach them, two clusters go on, each with its own writes.
+  No members any more: m2, m3. They can join again, with empty data directories.
+  One member is left then, and none may fail until others have joined.
+  Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
+`);
+  });
+
+  it('does not count a member that no longer starts towards a majority', async () => {
+    logs = [log(1n, [1, 1]), log(2n, [1, 1], { lost: 'it lacks the backup' })];
+    expect((await rescue(['/m1', '/m2', '--dry-run'])).stdout).not.toContain('majority:');
+  });
+
+  it('does not call members a majority of which one was rescued already', async () => {
+    logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue' }), log(2n, [1, 1])];
+    const { stdout } = await rescue(['/m1', '/m2', '--dry-run']);
+    expect(stdout).toContain('m1: log up to index 2 of term 1, the newest (/m1, rescued already, and nothing was written since)\n');
+    expect(stdout).not.toContain('majority');
+  });
+
+  it('of a member that was alone says little', async () => {
+    logs = [log(1n, [1, 1], { members: three.slice(0, 1) })];
+    expect((await rescue(['/m1', '--dry-run'])).stdout).toBe(`Cluster c, 1 members:
+  m1: log up to index 2 of term 1 (/m1)
+
+Going on with m1 alone:
+  Everything on its log is kept.
+  Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
+`);
+  });
+});
+
+describe('after the report', () => {
+  const sole = { dataDir: '/m1', walDir: '', copy: '/m1.before-rescue', peerUrls: [`http://${nobody}`] };
+  beforeEach(() => {
+    logs = [log(1n, [1, 2]), log(2n, [1])];
+  });
+
+  it('the newest goes on alone, and it is said how the others come back', async () => {
+    const { code, stdout } = await rescue(['/m2', '/m1', '--yes']);
+    expect([code, made]).toEqual([0, [sole]]);
+    expect(stdout.slice(stdout.indexOf('\n/m1 is'))).toBe(`
+/m1 is ready, and as it was in /m1.before-rescue. Start its member with the flags that it always had.
+When it serves, bring up each of the others with an empty data directory; never start them with their old ones:
+
+  tsetcd server --name NAME --data-dir DIR --join ${served.join()} --listen-peer-urls http://ADDRESS:2380 --listen-client-urls http://ADDRESS:2379
+
+${otherSettingsHint}
+`);
+    // A cluster with users takes no member without a login.
+    expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(/ --join-user root --join-password-file password\.txt$/m);
+    made = [sole];
+    expect((await rescue(['/m1', '--wal-dir=/wal', '--yes'])).code).toBe(0);
+    expect(made[1]).toEqual({ ...sole, walDir: '/wal' });
+  });
+
+  it.each(['.', './/', '../.'])('the copy lies beside the directory that is given as %s', async (dir) => {
+    const dataDir = resolve(dir);
+    logs = [log(1n, [1], { dataDir })];
+    expect((await rescue([dir, '--yes'])).code).toBe(0);
+    expect(made).toEqual([{ ...sole, dataDir, copy: `${dataDir}.before-rescue` }]);
+  });
+
+  it('nothing happens without a yes', async () => {
+    expect(await rescue(['/m1', '/m2'])).toMatchObject({
+      code: 1,
+      stderr: 'Error: nothing was done, and nobody is there to ask: --yes says that it is meant\n',
+    });
+    const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
+    expect([no.code, no.stderr, made]).toEqual([0, 'Go on with m1 alone? [y/N] ', []]);
+    expect((await rescue(['/m1', '/m2'], { terminal: true, stdin: 'y\n' })).code).toBe(0);
+    expect(made).toEqual([sole]);
+  });
+
+  it('nothing happens when a member has run while the question was open', async () => {
+    let reads = 0;
+    vi.mocked(offline.readSurvivingMember).mockImplementation(() => Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])));
+    const late = await rescue(['/m1'], { terminal: true, stdin: 'y\n' });
+    expect([late.code, made]).toEqual([1, []]);
+    expect(late.stderr).toContain('Error: nothing was done: m1 (/m1) has run while you were asked. Stop it, and give the command again\n');
+  });
+});
+
+describe('it is refused', () => {
+  it.each<readonly [readonly string[], number, string]>([
+    [[], 128, 'cluster rescue needs the data directories of the members that are left'],
+    [['/m1', '/m2', '--wal-dir=/wal'], 128, '--wal-dir is for one data directory'],
+    [['/m1', '/other'], 128, '/other is of cluster d, and /m1 of c'],
+    [['/m1', '/copy'], 128, '/copy and /m1 are of the same member: give the newer copy alone'],
+    [['/none'], 1, 'no /none'],
+  ])('for %j', async (words, code, why) => {
+    logs = [log(1n, [1, 2]), log(2n, [1]), log(3n, [1], { dataDir: '/other', clusterId: 0xdn }), log(1n, [1], { dataDir: '/copy' })];
+    expect(await rescue([...words, '--yes'])).toMatchObject({ code, stdout: '', stderr: `Error: ${why}\n` });
+    expect(made).toEqual([]);
+  });
+
+  it('when one has gone on without the other: both may have acknowledged writes', async () => {
+    logs = [log(1n, [1, 1, 2], { removed: new Set([2n]), members: three.slice(0, 1) }), log(2n, [1, 1, 1, 1])];
+    for (const dirs of [
+      ['/m1', '/m2'],
+      ['/m2', '/m1'],
+    ]) {
+      const { code, stdout, stderr } = await rescue([...dirs, '--yes']);
+      expect([code, stdout, made]).toEqual([1, '', []]);
+      expect(stderr).toContain('for m1 (/m1), m2 (/m2) is no member any more');
+    }
+    expect((await rescue(['/m1', '--yes'])).code).toBe(0);
+  });
+
+  it('for a member that was removed: it would never start again', async () => {
+    logs = [log(2n, [1, 1], { removed: new Set([2n]), members: three.filter((m) => m.id !== 2n) }), log(1n, [1, 1, 1])];
+    for (const dirs of [['/m2'], ['/m1', '/m2']]) {
+      const { code, stdout, stderr } = await rescue([...dirs, '--yes']);
+      expect([code, stdout, made]).toEqual([1, '', []]);
+      expect(stderr).toContain('2 (/m2) was removed from its cluster, and cannot go on');
+      expect(stderr).toContain('tsetcd util snapshot restore /m2/member/snap/db --skip-hash-check --data-dir NEW');
+    }
+  });
+
+  it('while another member runs, or serves even', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      const members = [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [running.url] })];
+      logs = [log(1n, [1], { members })];
+      running.on(Maintenance.status, () => ({ leader: 3n }));
+      expect(await rescue(['/m1', '--yes'])).toMatchObject({
+        code: 1,
+        stdout: '',
+        stderr: `Error: the cluster has a leader, says m3 at ${running.url}: nothing is to be rescued. Start this member again with its data, or replace it: tsetcd cluster replace\n`,
+      });
+      // After a rescue of m3 the old data could still make up a second cluster.
+      running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
+      expect((await rescue(['/m1', '--yes'])).stderr).toContain('It goes on without m1: never start that with its old data');
+      // A gRPC proxy lists itself: that does not mean that m1 was removed.
+      running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));
+      expect((await rescue(['/m1', '--yes'])).stderr).toContain('Start this member again with its data, or replace it');
+      running.on(Maintenance.status, () => ({ leader: 0n }));
+      expect(await rescue(['/m1', '--yes'])).toMatchObject({
+        code: 1,
+        stderr: `Error: m3 at ${running.url} still runs, and its log may be the newest: stop it, and look at its data directory too\n`,
+      });
+      expect(made).toEqual([]);
+      // A refusal is an answer, and so is an open port.
+      for (const refusal of [errors.userEmpty, errors.permissionDenied]) {
+        running.on(Maintenance.status, () => {
+          throw new RpcError(refusal);
+        });
+        const { code, stderr } = await rescue(['/m1', '--yes']);
+        expect([code, stderr.split('\n').slice(0, 2)]).toEqual([
+          1,
+          ['Error: nothing was done: other members may run, and the cluster may serve.', `  m3: ${refusal.message}`],
+        ]);
+        expect(made).toEqual([]);
+      }
+      expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
+      expect(made).toHaveLength(1);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('while another member runs that only its peers reach: the one that answers is named', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      logs = [log(1n, [1], { members: [three[0], three[1], member(3n, 'm3', { clientUrls: [running.url] })] as Members })];
+      running.on(Maintenance.status, () => ({ header: { memberId: 3n, clusterId: 0xcn }, leader: 3n, raftIndex: 9 }));
+      running.pages['/metrics'] = () =>
+        'etcd_server_id{server_id="3"} 1\netcd_server_has_leader 1\netcd_network_active_peers{Local="3",Remote="2"} 1\n';
+      expect((await rescue(['/m1', '--yes'])).stderr).toContain(`the cluster has a leader, says m3 at ${running.url}: nothing is`);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('while members serve that have founded the cluster again: this may be the only copy of its data', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      const members = [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [running.url] })];
+      logs = [log(1n, [1, 1, 1], { members })];
+      const leads = (raftIndex: number): void => {
+        running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex }));
+      };
+      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', '--end-other-members'])).stderr;
+      // It has more entries, and does not know that m1 has served.
+      leads(90);
+      running.on(Cluster.memberList, () => ({
+        members: [
+          { ID: 1n, peerURLs: ['http://m1:1'] },
+          { ID: 3n, name: 'm3' },
+        ],
+      }));
+      expect(await said()).toMatch(
+        /but it was founded again without the data in \/m1, which may be the only copy.* replace m1: tsetcd cluster replace\n$/,
+      );
+      // m1 was removed there meanwhile, on the advice of a member that knows no better.
+      running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
+      expect(await said()).toContain('It goes on without m1');
+      leads(2);
+      expect(await said()).toContain('but it was founded again without the data in /m1');
+      expect(made).toEqual([]);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('while members serve that have founded the cluster again with the member that this one has replaced', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      const third = { ID: 3n, name: 'm3', clientURLs: served };
+      running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 90 }));
+      running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
+      logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
+      expect(await said()).toContain('but it was founded again without the data in /m1');
+      // Nothing tells whether a cluster that does not list m1 has its data.
+      running.on(Cluster.memberList, () => ({ members: [third] }));
+      expect(await said()).toMatch(/It goes on without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/);
+      logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
+      expect(await said()).toMatch(/Each side may have writes that the other lacks.* keep \/m1, .*--join\. To go on with this data/);
+      expect(made).toEqual([]);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('for an empty argument, as of a variable that is not set', async () => {
+    const { code, stderr } = await rescue(['', '--yes']);
+    expect([code, stderr]).toEqual([128, expect.stringContaining('a data directory is empty text')]);
+  });
+
+  it('while members serve that this one has left: started with its data, it would end them', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 2 }));
+      running.on(Cluster.memberList, () => ({ members: three.map(({ id, name }) => ({ ID: id, name, clientURLs: served })) }));
+      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue.2' })];
+      expect(await said()).toMatch(/Do not start m1 with \/m1: .* Start it with the copy from before the rescue, \/m1\.before-rescue\.2: /);
+      // With writes of its own, its log may be longer than that of the others.
+      for (const terms of [[1], [1, 1, 2, 2]]) {
+        logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
+        expect(await said()).toMatch(/Do not start m1 with \/m1: .* Each side may have writes that the other lacks/);
+      }
+      expect(made).toEqual([]);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('while a given endpoint has a member of the cluster, whatever the others advertise', async () => {
+    const running = await ScriptedMember.start();
+    try {
+      logs = [log(1n, [1])];
+      const named = `--endpoints=${running.endpoint}`;
+      running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 9n }, leader: 9n }));
+      expect((await rescue(['/m1', '--yes', named])).stderr).toContain('the cluster has a leader, says a member at');
+      running.on(Maintenance.status, () => {
+        throw new RpcError(errors.userEmpty);
+      });
+      expect((await rescue(['/m1', '--yes', named])).stderr).toContain(`  somebody at ${running.endpoint}: ${errors.userEmpty.message}`);
+      expect(made).toEqual([]);
+      // A member of another cluster says nothing about this one.
+      running.on(Maintenance.status, () => ({ header: { clusterId: 0xdn, memberId: 2n }, leader: 2n }));
+      expect((await rescue(['/m1', '--yes', named])).code).toBe(0);
+    } finally {
+      await running.close();
+    }
+  });
+
+  it('where the address of a member belongs to another cluster now, unless the others may be ended', async () => {
+    const other = await ScriptedMember.start();
+    try {
+      const url = other.endpoint.replace(/^(?!http)/, 'http://');
+      logs = [log(1n, [1], { members: [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [url], peerUrls: [url] })] })];
+      other.on(Maintenance.status, () => ({ header: { clusterId: 0xdn, memberId: 2n }, leader: 2n }));
+      const { stderr } = await rescue(['/m1', '--yes']);
+      expect(stderr).toContain(`  m3: another cluster answers at ${url}; it does not answer clients, but ${url} accepts connections\n`);
+      expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
+    } finally {
+      await other.close();
+    }
+  });
+
+  it('where a name leads nowhere from here, unless the others may be ended', async () => {
+    const members = [...three.slice(0, 2), member(3n, 'm3', { peerUrls: ['http://m3.invalid:2380'] })];
+    logs = [log(1n, [1], { members })];
+    const dryRun = await rescue(['/m1', '--dry-run']);
+    const real = await rescue(['/m1', '--yes']);
+    expect(real).toEqual(dryRun);
+    expect([real.code, made]).toEqual([1, []]);
+    expect(real.stdout).toContain('  m3: may run; it cannot be asked from here: the name m3.invalid has no address here\n');
+    expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
+  });
+
+  it('for a format that it does not have', async () => {
+    logs = [log(1n, [1])];
+    expect(await rescue(['/m1', '--yes', '-w=json'])).toMatchObject({ code: 4, stderr: 'Error: json not supported as output format\n' });
+    expect(made).toEqual([]);
+  });
+});

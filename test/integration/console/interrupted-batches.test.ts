@@ -1,0 +1,349 @@
+// Changes of many keys whose page goes while they are under way: its user can finish or undo them later.
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { Auth, KV } from '../../../src/api/gen/methods.ts';
+import { errors, RpcError } from '../../../src/api/status.ts';
+import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
+import type { Timer } from '../../../src/base/clock.ts';
+import { Client, op } from '../../../src/client/client.ts';
+import type { ClusterAccess } from '../../../src/console/access.ts';
+import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
+import { InterruptedBatchStore, type RetainedBatch } from '../../../src/console/interrupted-batches.ts';
+import { handleApplyBatch, handleForgetBatch, handleListInterrupted, handlePlanBatch } from '../../../src/console/methods/batch.ts';
+import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
+import type { ConsoleParams, KeyBatchOperation, BatchProgressMessage, InterruptedBatch, ConsoleMethodName } from '../../../src/console/protocol.ts';
+import { createStoreIdentityProof } from '../../../src/console/cluster-identity.ts';
+import { RealClock } from '../../../src/host/real-clock.ts';
+import { visit, type Visitor } from './visitor.ts';
+
+const keys = 1_000;
+const ranges = [{ start: 'd/', end: 'd0' }];
+const deletion: KeyBatchOperation = { what: 'delete', ranges };
+const nameOf = (i: number): string => `d/${String(i).padStart(3, '0')}`;
+
+let visitor: Visitor;
+beforeAll(async () => {
+  visitor = await visit();
+});
+afterEach(() => visitor.member.client.delete('', { prefix: true }));
+afterAll(() => visitor.close());
+
+/** Short pauses take no time. */
+class HastyClock extends RealClock {
+  override after(ms: number, fn: () => void): Timer {
+    return super.after(ms < 10_000 ? 0 : ms, fn);
+  }
+}
+
+/** One console, and the pages before it. */
+class Served {
+  readonly runs = new BatchRunScheduler();
+  readonly access: ClusterAccess;
+  cluster = '';
+
+  constructor(access = visitor.access) {
+    this.access = access;
+  }
+
+  /** Resolves when the deleted values of an interrupted deletion are kept. */
+  get copied(): Promise<void> {
+    const { interrupted: kept } = this.runs;
+    const copy = kept.copy.bind(kept);
+    return new Promise((resolve) => (kept.copy = (change, copies) => resolve(copy(change, copies))));
+  }
+
+  question<M extends ConsoleMethodName>(ask: ConsoleParams<M>, access: ClusterAccess): ConsoleRequest<M> {
+    const { signal } = new AbortController();
+    const send = (): Promise<void> => Promise.resolve();
+    const checkCluster = (): Promise<void> => Promise.resolve();
+    return { access, ask, clock: new RealClock(), signal, runs: this.runs, cluster: this.cluster, checkCluster, send };
+  }
+
+  /** Carries a change out, for a page that is gone when so many keys are done. Resolves to the last line. */
+  async carryOut(ask: ConsoleParams<'carryOut'>, goneAt = Infinity): Promise<BatchProgressMessage | undefined> {
+    const page = new AbortController();
+    let last: BatchProgressMessage | undefined;
+    const send = (line: BatchProgressMessage): Promise<void> => {
+      last = line;
+      if (line.done >= goneAt) page.abort();
+      return Promise.resolve();
+    };
+    const done = handleApplyBatch({ ...this.question<'carryOut'>(ask, this.access), signal: page.signal, send });
+    if (goneAt === Infinity) await done;
+    else await expect(done).rejects.toThrow('stopped');
+    return last;
+  }
+
+  async interrupted(access = this.access, own: readonly string[] = []): Promise<readonly InterruptedBatch[]> {
+    return (await handleListInterrupted(this.question<'interrupted'>({ own }, access))).changes;
+  }
+
+  async plan(batch: KeyBatchOperation): Promise<number> {
+    return (await handlePlanBatch(this.question<'plan'>(batch, this.access))).revision;
+  }
+
+  /** Deletes a part of the keys, and returns what the next page is offered. */
+  async deleteHalf(): Promise<InterruptedBatch> {
+    const revision = await this.plan(deletion);
+    await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
+    const [change] = await this.interrupted();
+    expect(change).toMatchObject({ id: 'mine', batch: deletion, revision, done: 300, end: false, returning: false, lostKeys: [] });
+    if (change === undefined) throw new Error('unreachable');
+    return change;
+  }
+}
+
+const undoOf = ({ revision, lostKeys }: InterruptedBatch): ConsoleParams<'carryOut'> => ({
+  batch: { what: 'restore', ranges, except: lostKeys },
+  revision,
+});
+const fill = async (prefix = 'd/'): Promise<void> => {
+  for (let i = 0; i < keys; i += 100)
+    await visitor.member.client
+      .txn()
+      .then(...Array.from({ length: 100 }, (_, k) => op.put(nameOf(i + k).replace('d/', prefix), 'x')))
+      .commit();
+};
+const count = async (prefix = 'd/'): Promise<number> => (await visitor.member.client.get(prefix, { prefix: true, countOnly: true })).count;
+
+describe('a deletion whose page is gone', () => {
+  it('is finished, and leaves alone what was written since', async () => {
+    await fill();
+    const served = new Served();
+    const change = await served.deleteHalf();
+    expect(await count()).toBe(keys - 300);
+    await visitor.member.client.put(nameOf(5), 'new');
+    await visitor.member.client.put(nameOf(900), 'newer');
+    const last = await served.carryOut({ batch: change.batch, revision: change.revision });
+    expect(last).toMatchObject({ done: keys - 2, lost: 2, end: true });
+    expect([await visitor.member.client.getText(nameOf(5)), await visitor.member.client.getText(nameOf(900))]).toEqual(['new', 'newer']);
+    expect(await count()).toBe(2);
+    expect(await served.interrupted()).toEqual([]);
+  });
+
+  it.each(['kept', 'compacted'])(
+    'is undone while the history is %s: neither newer values nor deletions of others are lost',
+    async (history) => {
+      await fill();
+      const { client } = visitor.member;
+      const lease = (await client.grantLease(600)).ID;
+      await client.put(nameOf(7), 'leased', { lease });
+      const served = new Served();
+      const { room } = served.runs.interrupted;
+      const { copied } = served;
+      const change = await served.deleteHalf();
+      await client.put(nameOf(5), 'new');
+      await client.put(nameOf(900), 'newer');
+      const { header } = await client.delete(nameOf(901));
+      await copied;
+      if (history === 'compacted') await client.compact(header?.revision ?? 0);
+      expect(await served.carryOut(undoOf(change))).toMatchObject({ done: 299, lost: 1, end: true });
+      expect(await client.getText(nameOf(5))).toBe('new');
+      expect(await client.getText(nameOf(900))).toBe('newer');
+      expect((await client.getOne(nameOf(7)))?.lease).toBe(lease);
+      expect(await count()).toBe(keys - 1);
+      expect(await served.interrupted()).toEqual([]);
+      expect(served.runs.interrupted.room).toBe(room);
+    },
+  );
+
+  it('can still be undone when its undo was interrupted, too', async () => {
+    await fill();
+    const served = new Served();
+    const change = await served.deleteHalf();
+    await served.carryOut(undoOf(change), 100);
+    expect(await served.interrupted()).toMatchObject([{ id: 'mine', returning: true }]);
+    expect(await count()).toBeLessThan(keys);
+    await served.carryOut(undoOf(change));
+    expect(await count()).toBe(keys);
+    expect(await served.interrupted()).toEqual([]);
+  });
+
+  it('is offered to its user alone, and no more when that one does not want it', async () => {
+    await fill();
+    const served = new Served();
+    const change = await served.deleteHalf();
+    expect(await served.interrupted({ ...visitor.access, user: 'ann' })).toEqual([]);
+    await handleForgetBatch(served.question<'forget'>(change, { ...visitor.access, user: 'ann' }));
+    expect(await served.interrupted()).toHaveLength(1);
+    await handleForgetBatch(served.question<'forget'>(change, visitor.access));
+    expect(await served.interrupted()).toEqual([]);
+  });
+
+  it('is not offered in another cluster, nor undone there', async () => {
+    await fill();
+    const other = await visit();
+    try {
+      const served = new Served();
+      const all = { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) };
+      served.cluster = (await createStoreIdentityProof(visitor.access, all, '', new AbortController().signal)).proof;
+      const change = await served.deleteHalf();
+      expect(await served.interrupted(other.access)).toEqual([]);
+      const undo = handleApplyBatch(served.question<'carryOut'>(undoOf(change), other.access));
+      await expect(undo).rejects.toThrow('reaches another cluster');
+      expect((await other.member.client.get('', { prefix: true })).kvs).toEqual([]);
+      expect(await served.interrupted()).toEqual([change]);
+    } finally {
+      await other.close();
+    }
+  });
+});
+
+it('a deletion whose page goes during the last transaction can be undone', async () => {
+  await fill();
+  const { client } = visitor.member;
+  const page = new AbortController();
+  let transactions = 0;
+  const call: Client['call'] = async (method, request, options) => {
+    const answer = await client.call(method, request, options);
+    if (method.path === KV.txn.path && ++transactions === keys / 100) page.abort();
+    return answer;
+  };
+  const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
+  const revision = await served.plan(deletion);
+  await handleApplyBatch({ ...served.question<'carryOut'>({ batch: deletion, revision }, served.access), signal: page.signal });
+  expect(page.signal.aborted).toBe(true);
+  const [change] = await served.interrupted(visitor.access);
+  expect(change).toMatchObject({ done: keys, end: true });
+  expect(served.runs.unfinished).toEqual([{ keys: ['d/'], revision }]);
+});
+
+it('a deletion that has ended is offered to the tab that began it', async () => {
+  await fill();
+  const served = new Served();
+  await served.carryOut({ batch: deletion, revision: await served.plan(deletion), id: 'mine' });
+  expect(await served.interrupted()).toEqual([]);
+  const [change] = await served.interrupted(visitor.access, ['mine']);
+  expect(change).toMatchObject({ id: 'mine', done: keys, end: true });
+});
+
+it.each(['copy', 'move'] as const)('a %s whose page is gone is finished, or undone', async (what) => {
+  await fill('a/');
+  const served = new Served();
+  const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: false };
+  const revision = await served.plan(batch);
+  const afterwards = async (): Promise<readonly number[]> => [await count('a/'), await count('b/')];
+  await served.carryOut({ batch, revision }, 300);
+  expect(await served.interrupted()).toMatchObject([{ batch, revision, end: false }]);
+  await served.carryOut({ batch, revision, back: true }, 100);
+  expect(await served.interrupted()).toMatchObject([{ batch, revision, returning: true }]);
+  await served.carryOut({ batch, revision, back: true });
+  expect(await afterwards()).toEqual([keys, 0]);
+  const again = await served.plan(batch);
+  await served.carryOut({ batch, revision: again }, 300);
+  await served.carryOut({ batch, revision: again });
+  expect(await afterwards()).toEqual([what === 'copy' ? keys : 0, keys]);
+  expect(await served.interrupted()).toEqual([]);
+});
+
+it.each(['copy', 'move'] as const)('the undo of a %s leaves alone what others have written, even with the same value', async (what) => {
+  await fill('a/');
+  const { client } = visitor.member;
+  const served = new Served();
+  const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: true };
+  const [before, within, beyond] = [3, 5, 900].map((i) => nameOf(i).replace('d/', 'b/')) as [string, string, string];
+  await client.put(before, 'old');
+  const revision = await served.plan(batch);
+  await served.carryOut({ batch, revision }, 300);
+  for (const key of [before, within, beyond]) await client.put(key, 'x');
+  // With another program, somebody finishes the copy of this key.
+  if (what === 'move') await client.delete(beyond.replace('b/', 'a/'));
+  expect(await served.carryOut({ batch, revision, back: true })).toMatchObject({ done: 298, lost: 2, end: true });
+  expect((await client.get('b/', { prefix: true })).kvs.map(({ key, value }) => `${utf8Text(key)}=${utf8Text(value)}`)).toEqual(
+    [before, within, beyond].map((key) => `${key}=x`),
+  );
+});
+
+it('the undo of a deletion brings back no key that somebody else has deleted after it stopped', async () => {
+  await fill();
+  const served = new Served();
+  const change = await served.deleteHalf();
+  // The next transaction would have deleted this key, but was never sent.
+  await visitor.member.client.delete(nameOf(305));
+  expect(await served.carryOut(undoOf(change))).toMatchObject({ done: 300, lost: 0, end: true });
+  expect(await count()).toBe(keys - 1);
+});
+
+it('the deleted values are kept also when the cluster does not answer at first', async () => {
+  await fill();
+  const { client } = visitor.member;
+  let failures = 0;
+  let isGone = false;
+  const call: Client['call'] = (method, request, options) => {
+    if (!isGone || method.path !== KV.range.path || ++failures > 3) return client.call(method, request, options);
+    return Promise.reject(new RpcError(errors.noLeader));
+  };
+  const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
+  const { copied } = served;
+  const revision = await served.plan(deletion);
+  const page = new AbortController();
+  const send = ({ done }: BatchProgressMessage): Promise<void> => {
+    if (done >= 300) page.abort((isGone = true));
+    return Promise.resolve();
+  };
+  const question = served.question<'carryOut'>({ batch: deletion, revision }, served.access);
+  await expect(handleApplyBatch({ ...question, clock: new HastyClock(), signal: page.signal, send })).rejects.toThrow('stopped');
+  await copied;
+  expect(failures).toBeGreaterThan(3);
+});
+
+it('names no keys that their user may not read any more', async () => {
+  const guarded: Visitor = await visit();
+  try {
+    const { client } = guarded.member;
+    for (let i = 0; i < 300; i++) await client.put(nameOf(i), 'x');
+    const administer = (change: ConsoleParams<'administer'>): Promise<object> => guarded.ask('administer', change);
+    const permission = { type: 'readwrite', range: ranges[0] ?? { start: '' } } as const;
+    await administer({ what: 'add-user', name: 'ann', password: 'pass', permission });
+    await administer({ what: 'add-role', role: 'root' });
+    await administer({ what: 'add-user', name: 'root', password: 'pass' });
+    await administer({ what: 'give-role', name: 'root', role: 'root' });
+    await administer({ what: 'switch', on: true });
+    const as = (name: string): ClusterAccess => ({
+      ...guarded.access,
+      user: name,
+      client: new Client({ ...guarded.access.network, username: name, password: 'pass' }),
+    });
+    const [ann, root] = [as('ann'), as('root')];
+    const served = new Served(ann);
+    await served.carryOut({ batch: deletion, revision: await served.plan(deletion) }, 100);
+    expect(await served.interrupted()).toHaveLength(1);
+    await root.client.call(Auth.roleRevokePermission, { role: 'ann', key: utf8Bytes('d/'), rangeEnd: utf8Bytes('d0') });
+    expect(await served.interrupted()).toEqual([]);
+    for (const { client: one } of [ann, root]) one.close();
+  } finally {
+    await guarded.close();
+  }
+});
+
+describe('what is kept', () => {
+  const change = (id: string, user = '', settled = false): RetainedBatch => ({
+    ...{ id, user, plan: id, cluster: '', batch: deletion as RetainedBatch['batch'], revision: 1, done: 1, lostKeys: [] },
+    ...{ end: settled, returning: false, reached: undefined, settled },
+  });
+
+  it('of one user leaves room for others, and what has ended goes first', () => {
+    const kept = new InterruptedBatchStore(() => undefined);
+    kept.add(change('theirs', 'ann'));
+    kept.add(change('first'));
+    kept.add(change('ended', '', true));
+    for (let i = 0; i < 4; i++) kept.add(change(String(i)));
+    expect(kept.all.map(({ id }) => id)).toEqual(['theirs', 'first', '0', '1', '2', '3']);
+    kept.add(change('4'));
+    expect(kept.all.map(({ id }) => id)).toEqual(['theirs', '0', '1', '2', '3', '4']);
+  });
+
+  it('takes a limited amount of memory', () => {
+    const kept = new InterruptedBatchStore(() => undefined);
+    const [one, two] = [change('one'), change('two')];
+    for (const each of [one, two]) kept.add(each);
+    const { room } = kept;
+    kept.copy(one, { pages: [], bytes: room - 1 });
+    kept.copy(two, { pages: [], bytes: 2 });
+    expect(kept.room).toBe(1);
+    expect([kept.reserve(two, 1), kept.reserve(two, 2), kept.room]).toEqual([true, false, 0]);
+    kept.take('', 'two');
+    expect([kept.reserve(two, 1), kept.room]).toEqual([false, 1]);
+    kept.take('', 'one');
+    expect(kept.room).toBe(room);
+  });
+});

@@ -1,0 +1,334 @@
+// The event loop's side of a disk thread, over a worker that runs when the test lets it: what is under way, what waits, and what is told.
+import { EventEmitter } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { DiskError, DiskFile, DiskOp, DiskThread } from '../../../../src/base/disk.ts';
+import { type DiskWorkerData, createDiskRingView, submittedCounterIndex, completedCounterIndex } from '../../../../src/host/disk/disk-ring.ts';
+import { SharedDiskThread, type SharedDiskThreadOptions } from '../../../../src/host/disk/disk-thread.ts';
+import { DiskWorker } from '../../../../src/host/disk/disk-worker.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
+import { scratch } from '../../../support/member.ts';
+import { nextTurn } from '../../../support/wait.mjs';
+
+class FakeWorker extends EventEmitter {
+  readonly buffers = new Set<SharedArrayBuffer>();
+  /** Whether the process waits for it. */
+  held = true;
+  ended = false;
+  readonly #control: Int32Array;
+  readonly #port = new MessageChannel();
+  readonly #worker: DiskWorker;
+
+  constructor({ memory }: DiskWorkerData) {
+    super();
+    this.#control = createDiskRingView(memory).control;
+    this.#worker = new DiskWorker(memory, this.#port.port2);
+  }
+  ref(): void {
+    this.held = true;
+  }
+  unref(): void {
+    this.held = false;
+  }
+  postMessage(message: { readonly buffer?: SharedArrayBuffer }): void {
+    if (message.buffer !== undefined) this.buffers.add(message.buffer);
+    this.#port.port1.postMessage(message);
+  }
+  /** Runs what is in the ring, and nothing that comes meanwhile. @returns how many messages it took */
+  run(): number {
+    const upTo = this.#control[submittedCounterIndex];
+    while (!this.ended && this.#control[completedCounterIndex] !== upTo) this.ended = !this.#worker.runPart();
+    let messages = 0;
+    while (receiveMessageOnPort(this.#port.port1) !== undefined) messages++;
+    for (let i = 0; i < messages; i++) this.emit('message');
+    return messages;
+  }
+  /** Runs on until nothing is left. */
+  runAll(): void {
+    while (this.run() > 0);
+  }
+  close(): void {
+    this.#port.port1.close();
+  }
+}
+
+const place = scratch();
+const disk = new RealDisk();
+let made = 0;
+let path: string;
+let file: DiskFile;
+let worker: FakeWorker;
+let ends: number;
+let handle: DiskThread;
+let shared: SharedDiskThread;
+let told: string[];
+
+const make = (options: Partial<SharedDiskThreadOptions> = {}): void => {
+  ends = 0;
+  shared = new SharedDiskThread({
+    name: 't',
+    skipSyncs: false,
+    quickSyncMs: 0,
+    onEnd: () => ends++,
+    start: (_, data) => (worker = new FakeWorker(data)) as never,
+    ...options,
+  });
+  handle = shared.handle();
+  // The worker starts with the first job that is not brief.
+  handle.submit([], () => undefined);
+  worker.emit('online');
+  worker.runAll();
+};
+const text = (): string => readFileSync(path, 'latin1');
+const write = (bytes: string | Uint8Array, position = 0): DiskOp => ({ kind: 'write', file, bytes: Buffer.from(bytes), position });
+const submit = (name: string, ops: readonly DiskOp[], brief = false): void =>
+  handle.submit(ops, (error: DiskError | undefined) => told.push(error === undefined ? name : `${name}: ${error.message}`), brief);
+
+beforeEach(() => {
+  path = join(place.dir, `file${++made}`);
+  file = disk.open(path, { write: true, create: true });
+  told = [];
+  make();
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  worker.close();
+  file.close();
+});
+
+it('jobs are told in order, when they are done; the process waits for them', () => {
+  expect(worker.held).toBe(false);
+  submit('a', [write('abc'), write('X', 1)]);
+  submit('b', []);
+  expect([told, handle.pending, worker.held]).toEqual([[], 2, true]);
+  expect(worker.run()).toBe(1);
+  expect([told, handle.pending, worker.held, text()]).toEqual([['a', 'b'], 0, false, 'aXc']);
+});
+
+it('every kind of operation is run', () => {
+  const other = disk.open(`${path}.gone`, { write: true, create: true });
+  submit('all', [
+    write('abcdef'),
+    { kind: 'truncate', file, bytes: 3 },
+    { kind: 'allocate', file, bytes: 5 },
+    { kind: 'sync', file },
+    { kind: 'unlink', path: `${path}.gone` },
+    { kind: 'rename', from: path, to: `${path}.new` },
+    { kind: 'syncDir', path: place.dir },
+  ]);
+  worker.runAll();
+  path += '.new';
+  expect([told, text(), disk.stat(other.path)]).toEqual([['all'], 'abc\0\0', undefined]);
+  other.close();
+});
+
+it('what a job’s syncs took is told, and none without one', () => {
+  const took: number[] = [];
+  handle.submit([{ kind: 'sync', file }, write('a'), { kind: 'syncDir', path: place.dir }], (_, ms) => took.push(ms));
+  handle.submit([write('a')], (_, ms) => took.push(ms));
+  let now = 0;
+  vi.spyOn(performance, 'now').mockImplementation(() => (now += 3));
+  worker.runAll();
+  expect(took).toEqual([6, 0]);
+});
+
+it('syncs may be left out', () => {
+  worker.close();
+  make({ skipSyncs: true });
+  submit('a', [
+    { kind: 'sync', file: disk.open('/dev/null', { write: true }) },
+    { kind: 'syncDir', path: `${path}/none` },
+  ]);
+  worker.runAll();
+  expect(told).toEqual(['a']);
+});
+
+describe('a long job', () => {
+  it('of many operations goes through the ring in parts, and others wait behind it', () => {
+    submit(
+      'long',
+      Array.from({ length: 600 }, (_, i) => write(String(i % 10), i)),
+    );
+    submit('next', [write('x', 0)]);
+    let runs = 0;
+    while (worker.run() > 0) runs++;
+    // 255 at a time: one slot is kept for the end.
+    expect([told, runs, text()]).toEqual([['long', 'next'], 3, `x${'0123456789'.repeat(60).slice(1)}`]);
+  });
+
+  it('of many bytes is copied into 16 pieces of 256 KiB, which are used again', () => {
+    const bytes = Buffer.alloc(9 * 2 ** 20, 'abcdefg');
+    for (let round = 0; round < 2; round++) {
+      submit('long', [{ kind: 'write', file, bytes, position: 0 }]);
+      worker.runAll();
+    }
+    expect(told).toEqual(['long', 'long']);
+    expect(readFileSync(path).equals(bytes)).toBe(true);
+    expect([worker.buffers.size <= 16, [...worker.buffers].every((b) => b.byteLength === 2 ** 18)]).toEqual([true, true]);
+  });
+
+  it('leaves no piece unused, however often one is longer than a piece', () => {
+    const bytes = Buffer.alloc(2 ** 18 + 1, 'x');
+    for (let round = 0; round < 20; round++) {
+      submit(String(round), [{ kind: 'write', file, bytes, position: 0 }]);
+      worker.runAll();
+    }
+    expect(told).toHaveLength(20);
+  });
+
+  it('that failed is not gone on with, and the next one is whole', () => {
+    const full = disk.open('/dev/full', { write: true });
+    const bytes = Buffer.alloc(3 * 2 ** 20);
+    submit('long', [{ kind: 'write', file: full, bytes, position: 0 }, write('behind')]);
+    submit('next', [write('next')]);
+    worker.runAll();
+    expect([told, text()]).toEqual([['long: write /dev/full: ENOSPC', 'next'], 'next']);
+    full.close();
+  });
+});
+
+it('bytes in shared memory are written from where they are', () => {
+  const bytes = new Uint8Array(new SharedArrayBuffer(10), 2, 3);
+  bytes.set(Buffer.from('xyz'));
+  submit('a', [{ kind: 'write', file, bytes, position: 1 }]);
+  submit('b', [{ kind: 'write', file, bytes, position: 4 }, write('')]);
+  worker.runAll();
+  expect([text(), [...worker.buffers]]).toEqual(['\0xyzxyz', [bytes.buffer]]);
+});
+
+it('a hundred buffers of others are told apart', () => {
+  const ops = Array.from({ length: 100 }, (_, i): DiskOp => {
+    const bytes = new Uint8Array(new SharedArrayBuffer(1));
+    bytes[0] = i + 1;
+    return { kind: 'write', file, bytes, position: i };
+  });
+  submit('a', ops);
+  worker.runAll();
+  submit('b', ops.toReversed());
+  worker.runAll();
+  expect([told, [...readFileSync(path)]]).toEqual([['a', 'b'], Array.from({ length: 100 }, (_, i) => i + 1)]);
+});
+
+it('a file that is closed meanwhile stays open for its jobs', () => {
+  submit('a', [write('abc')]);
+  file.close();
+  worker.runAll();
+  expect([told, text()]).toEqual([['a'], 'abc']);
+});
+
+describe('brief jobs', () => {
+  const brief = (): DiskOp[] => [write('b'), { kind: 'sync', file }];
+  /** What each sync takes, ms. */
+  let syncMs: number;
+  /** Whether a brief job was run at once. */
+  const inPlace = async (): Promise<boolean> => {
+    told = [];
+    submit('brief', brief(), true);
+    expect([told, handle.pending]).toEqual([[], 1]);
+    await nextTurn();
+    const atOnce = told.length === 1;
+    worker.runAll();
+    expect([told, handle.pending]).toEqual([['brief'], 0]);
+    return atOnce;
+  };
+  const after = async (n: number, ms = syncMs): Promise<boolean> => {
+    syncMs = ms;
+    for (let i = 0; i < n; i++) expect(await inPlace()).toBe(false);
+    syncMs = 0.25;
+    return inPlace();
+  };
+  beforeEach(async () => {
+    worker.close();
+    make({ quickSyncMs: 0.5 });
+    await nextTurn();
+    syncMs = 0.25;
+    let [now, calls] = [0, 0];
+    // Each sync asks twice.
+    vi.spyOn(performance, 'now').mockImplementation(() => (now += ++calls % 2 === 0 ? syncMs : 1));
+  });
+
+  it('are run in place while syncs are quick', async () => {
+    for (let i = 0; i < 40; i++) expect(await inPlace()).toBe(true);
+  });
+
+  it('go to the thread when their syncs take long on average', async () => {
+    syncMs = 1;
+    const were: boolean[] = [];
+    for (let i = 0; i < 40; i++) were.push(await inPlace());
+    // An average over 32 passes half of what each takes after 22.
+    expect(were).toEqual(were.map((_, i) => i < 22));
+  });
+
+  it('go to the thread again after one that held up the loop, for eight times as long', async () => {
+    syncMs = 5.25;
+    expect(await inPlace()).toBe(true);
+    expect(await after(256, 0.25)).toBe(true);
+    syncMs = 5.25;
+    expect(await inPlace()).toBe(true);
+    expect(await after(2048, 0.25)).toBe(true);
+  });
+
+  it('wait for what is under way, and fail as others do', async () => {
+    submit('long', [write('a')]);
+    submit('behind', brief(), true);
+    await nextTurn();
+    expect(told).toEqual([]);
+    worker.runAll();
+    expect(told).toEqual(['long', 'behind']);
+    const full = disk.open('/dev/full', { write: true });
+    submit('bad', [{ kind: 'write', file: full, bytes: Buffer.from('x'), position: 0 }, write('not')], true);
+    await nextTurn();
+    expect([told[2], text()]).toEqual(['bad: write /dev/full: ENOSPC', 'b']);
+    full.close();
+  });
+});
+
+describe('the end', () => {
+  it('comes with the last handle', () => {
+    const second = shared.handle();
+    handle.close();
+    handle.close();
+    worker.run();
+    expect([ends, worker.ended]).toEqual([0, false]);
+    second.close();
+    worker.run();
+    expect([ends, worker.ended]).toEqual([1, true]);
+  });
+
+  it('waits for jobs under way', () => {
+    submit('a', [write('a')]);
+    handle.close();
+    worker.run();
+    expect([told, ends, worker.ended]).toEqual([['a'], 1, false]);
+    worker.run();
+    expect(worker.ended).toBe(true);
+    expect(() => submit('b', [])).toThrow('open thread');
+  });
+
+  it('of a worker that cannot start for lack of descriptors names that error', () => {
+    submit('a', [write('a')]);
+    worker.emit('error', new Error('Worker initialization failure: EMFILE'));
+    expect(told).toEqual(['a: thread t: EMFILE']);
+    handle.close();
+  });
+
+  it('of a worker that breaks fails what is under way and what comes later', async () => {
+    submit('done', [write('a')]);
+    submit(
+      'long',
+      Array.from({ length: 300 }, () => write('b')),
+    );
+    submit('waiting', [write('c')]);
+    worker.emit('error', new Error('out of memory'));
+    worker.emit('exit', 1);
+    const failed = (name: string): string => `${name}: thread t: EIO`;
+    expect([told, handle.pending, worker.held]).toEqual([['done', 'long', 'waiting'].map(failed), 0, false]);
+    submit('late', [write('d')]);
+    expect(told.length).toBe(3);
+    await new Promise((resolve) => setImmediate(resolve));
+    expect([told[3], handle.pending]).toEqual([failed('late'), 0]);
+    handle.close();
+  });
+});

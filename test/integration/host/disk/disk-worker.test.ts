@@ -1,0 +1,151 @@
+// What a disk thread makes of the ring, run here to its end: the operations in order, their outcomes, and what is left out after a failure.
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import * as ring from '../../../../src/host/disk/disk-ring.ts';
+import { DiskWorker } from '../../../../src/host/disk/disk-worker.ts';
+import { scratch } from '../../../support/member.ts';
+
+const place = scratch();
+const path = join(place.dir, 'file');
+let memory: SharedArrayBuffer;
+let r: ring.DiskRing;
+let port: MessageChannel;
+let submitted: number;
+let fd: number;
+
+beforeEach(() => {
+  memory = new SharedArrayBuffer(ring.diskRingBytes);
+  r = ring.createDiskRingView(memory);
+  port = new MessageChannel();
+  submitted = 0;
+  writeFileSync(path, 'abcdef');
+  fd = openSync(path, 'r+');
+});
+afterEach(() => {
+  closeSync(fd);
+  port.port1.close();
+});
+
+interface Op {
+  readonly code: number;
+  readonly position?: number;
+  readonly buffer?: readonly [slot: number, generation: number, offset: number, length: number];
+  readonly last?: number;
+  readonly fd?: number;
+}
+/** Puts operations into the next slots, as the event loop does. */
+function submit(...ops: Op[]): void {
+  for (const op of ops) {
+    const slot = submitted++ % ring.ringOpSlotCount;
+    const [bufferSlot = 0, generation = 0, offset = 0, length = 0] = op.buffer ?? [];
+    r.ops.set([op.code, op.fd ?? fd, bufferSlot, generation, offset, length, 99, op.last ?? ring.opEndMarker.no], slot * ring.intsPerRingOp);
+    r.positions[slot] = op.position ?? 0;
+    r.durations[slot] = -1;
+  }
+}
+const tell = (message: ring.DiskRingMessage): void => port.port1.postMessage(message);
+const share = (text: string, slot: number, generation: number): void => {
+  const buffer = new SharedArrayBuffer(text.length);
+  new Uint8Array(buffer).set(Buffer.from(text));
+  tell({ buffer, slot, generation });
+};
+/** Runs all, and the end behind them. @returns how each ended */
+function run(): number[] {
+  const count = submitted;
+  submit({ code: ring.diskOpCode.exit });
+  Atomics.store(r.control, ring.submittedCounterIndex, submitted);
+  new DiskWorker(memory, port.port2).run();
+  return Array.from({ length: count }, (_, i) => r.ops[i * ring.intsPerRingOp + ring.opStatusField] as number);
+}
+const { ofJob, ofPart } = ring.opEndMarker;
+const { write, sync, truncate, allocate, rename, unlink, syncDir, nothing } = ring.diskOpCode;
+const text = (): string => readFileSync(path, 'utf8');
+const messages = (): number => {
+  let n = 0;
+  while (receiveMessageOnPort(port.port1) !== undefined) n++;
+  return n;
+};
+
+it('writes bytes from where they are to where they belong', () => {
+  share('0123456789', 3, 1);
+  share('xyz', 4, 7);
+  submit({ code: write, buffer: [3, 1, 2, 3], position: 1 }, { code: write, buffer: [4, 7, 0, 1], position: 5 });
+  submit({ code: write, buffer: [3, 1, 9, 1], position: 8, last: ofJob });
+  expect(run()).toEqual([0, 0, 0]);
+  expect(text()).toBe('a234ex\0\x009');
+});
+
+it('takes the newest buffer of a place', () => {
+  share('old', 0, 1);
+  share('new', 0, 2);
+  submit({ code: write, buffer: [0, 1, 0, 3] }, { code: write, buffer: [0, 2, 0, 3], position: 3, last: ofJob });
+  expect(run()).toEqual([0, 0]);
+  expect(text()).toBe('oldnew');
+});
+
+it('syncs files and directories, and says how long it took', () => {
+  tell({ paths: [place.dir] });
+  submit({ code: sync }, { code: syncDir }, { code: nothing, last: ofJob });
+  expect(run()).toEqual([0, 0, 0]);
+  const [file = -1, dir = -1, none] = r.durations;
+  expect([file > 0, file < 60_000, dir > 0, dir < 60_000, none]).toEqual([true, true, true, true, -1]);
+});
+
+it('cuts files, and fills them with zeros up to a length', () => {
+  submit({ code: truncate, position: 2 }, { code: allocate, position: 2.5 * 2 ** 20, last: ofJob });
+  expect(run()).toEqual([0, 0]);
+  const bytes = readFileSync(path);
+  expect([bytes.length, bytes.toString('latin1', 0, 3), bytes.subarray(2).every((b) => b === 0)]).toEqual([2_621_440, 'ab\0', true]);
+});
+
+it('leaves a file that is long enough as it is', () => {
+  submit({ code: allocate, position: 6 }, { code: allocate, position: 3, last: ofJob });
+  expect(run()).toEqual([0, 0]);
+  expect(text()).toBe('abcdef');
+});
+
+it('renames and removes, in the order of what it is told', () => {
+  const [from, to, gone] = ['from', 'to', 'gone'].map((name) => join(place.dir, name)) as [string, string, string];
+  for (const name of [from, gone]) writeFileSync(name, name);
+  tell({ paths: [from, to] });
+  tell({ paths: [gone] });
+  submit({ code: rename }, { code: unlink, last: ofJob });
+  expect(run()).toEqual([0, 0]);
+  expect([existsSync(from), readFileSync(to, 'utf8'), existsSync(gone)]).toEqual([false, from, false]);
+});
+
+it('leaves out what comes behind a failure in the same job, with its messages, and no more', () => {
+  const [a, b] = [join(place.dir, 'a'), join(place.dir, 'b')];
+  mkdirSync(a);
+  const none = join(place.dir, 'none');
+  tell({ paths: [none] });
+  share('skipped', 0, 1);
+  tell({ paths: [a, none] });
+  tell({ paths: [a, b] });
+  submit({ code: unlink }, { code: write, buffer: [0, 1, 0, 7] }, { code: rename, last: ofPart }, { code: truncate, last: ofJob });
+  submit({ code: rename }, { code: write, buffer: [0, 1, 0, 1], last: ofJob });
+  const { ENOENT } = constants.errno;
+  expect(run()).toEqual([-ENOENT, ring.opStatusSkipped, ring.opStatusSkipped, ring.opStatusSkipped, 0, 0]);
+  expect([existsSync(b), text()]).toEqual([true, 'sbcdef']);
+});
+
+it('tells errors of the system by number, and others as failures of the disk', () => {
+  submit({ code: truncate, fd: -1, last: ofJob }, { code: truncate, fd: 1_000_000, last: ofJob });
+  expect(run()).toEqual([-constants.errno.EIO, -constants.errno.EBADF]);
+});
+
+it('wakes the loop once until that has looked, with what is done by then', () => {
+  submit({ code: nothing, last: ofJob }, { code: nothing, last: ofPart }, { code: nothing, last: ofJob });
+  run();
+  expect([r.control[ring.completedCounterIndex], r.control[ring.wakePendingFlagIndex], messages()]).toEqual([3, 1, 1]);
+});
+
+it('goes round the ring', () => {
+  const ops = ring.ringOpSlotCount - 1;
+  for (let i = 0; i < ops; i++) submit({ code: nothing, last: ofJob });
+  expect(run().every((status) => status === 0)).toBe(true);
+  expect(r.control[ring.completedCounterIndex]).toBe(ops);
+});

@@ -1,0 +1,29 @@
+// Why a directory cannot be made, in the system's words.
+import fs, { statSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import { expect, it, vi } from 'vitest';
+import { makeDirectory } from '../../../../src/host/disk/make-directory.ts';
+import { scratch } from '../../../support/scratch.ts';
+
+const dir = scratch().dir;
+
+it('those above it are made as well, and one that is there is no fault', () => {
+  for (let i = 0; i < 2; i++) makeDirectory(join(dir, 'a/b/c'), 0o700);
+  expect(statSync(join(dir, 'a/b/c')).mode & 0o777).toBe(0o700);
+});
+
+it('a read-only file system is named as such, whatever Node makes of it', () => {
+  const failure = (code: string): Error => Object.assign(new Error(code), { code });
+  const mkdir = vi.spyOn(fs, 'mkdirSync').mockImplementation((path, options) => {
+    if ((options as { recursive?: boolean }).recursive === true) throw failure('ENOENT');
+    throw failure(path === join(dir, 'x') ? 'EROFS' : 'wrong');
+  });
+  syncBuiltinESMExports();
+  try {
+    for (const path of ['x', 'x/y/z']) expect(() => makeDirectory(join(dir, path), 0o700)).toThrow('EROFS');
+  } finally {
+    mkdir.mockRestore();
+    syncBuiltinESMExports();
+  }
+});

@@ -1,0 +1,54 @@
+// The file system, by the contract of all disks.
+import { mkdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import type { DiskThread } from '../../../../src/base/disk.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
+import { diskContract } from '../../../support/disk-contract.ts';
+import { scratch } from '../../../support/member.ts';
+
+class WithWorkers extends RealDisk {
+  override thread(name: string): DiskThread {
+    return super.thread(name, true);
+  }
+}
+
+diskContract({
+  RealDisk: () => new RealDisk(),
+  'RealDisk without syncs': () => new RealDisk({ unsafeNoFsync: true }),
+  'RealDisk with urgent threads alone': () => new WithWorkers({ quickSyncMs: 0 }),
+});
+
+const place = scratch();
+
+it('files are for their owner alone unless it is said otherwise, and rights are told without the kind', () => {
+  const disk = new RealDisk();
+  const path = join(place.dir, 'file');
+  disk.open(path, { write: true, create: true }).close();
+  disk.open(`${path}2`, { write: true, create: true, mode: 0o640 }).close();
+  expect([statSync(path).mode & 0o777, disk.stat(path)?.mode, disk.stat(`${path}2`)?.mode]).toEqual([0o600, 0o600, 0o640]);
+  mkdirSync(join(place.dir, 'dir'), { mode: 0o700 });
+  expect(disk.stat(join(place.dir, 'dir'))).toMatchObject({ isDirectory: true, mode: 0o700 });
+});
+
+it('free space is told in bytes, and errors by the operation', () => {
+  const disk = new RealDisk();
+  expect(disk.freeBytes(place.dir)).toBeGreaterThan(2 ** 20);
+  const none = join(place.dir, 'none', 'x');
+  expect(() => disk.freeBytes(none)).toThrow(`statfs ${none}: ENOENT`);
+  expect(() => disk.syncDir(none)).toThrow(`syncDir ${none}: ENOENT`);
+  expect(() => disk.lock(none)).toThrow(`lock ${none}: ENOENT`);
+  new RealDisk({ unsafeNoFsync: true }).syncDir(none);
+});
+
+it('a lock that is released twice is another’s after the first time', () => {
+  const disk = new RealDisk();
+  const path = join(place.dir, 'lock');
+  const first = disk.lock(path);
+  expect(disk.lock(path)).toBeUndefined();
+  first?.release();
+  const second = disk.lock(path);
+  first?.release();
+  expect([second === undefined, disk.lock(path)]).toEqual([false, undefined]);
+  second?.release();
+});

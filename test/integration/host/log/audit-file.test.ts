@@ -1,0 +1,41 @@
+// The audit log's last lines reach its file when the process ends; and what a single executable carries in itself.
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, it, vi } from 'vitest';
+import { openAuditFile } from '../../../../src/host/log/audit-file.ts';
+import { readEmbeddedAsset } from '../../../../src/host/single-executable.ts';
+import { scratch } from '../../../support/member.ts';
+
+const place = scratch();
+afterEach(() => vi.restoreAllMocks());
+
+it('lines that are held are written at the end of the process', () => {
+  const atEnd: (() => void)[] = [];
+  const once = (event: string, listener: () => void): NodeJS.Process => {
+    if (event === 'exit') atEnd.push(listener);
+    return process;
+  };
+  vi.spyOn(process, 'once').mockImplementation(once as never);
+  const file = join(place.dir, 'audit', 'log');
+  const rotation = { bytesMax: 1000, daysMax: 0, filesMax: 0, localTime: false, compress: false };
+  const sink = openAuditFile({ file, rotation });
+  for (const line of ['a\n', 'b\n', 'c\n']) sink.write(line);
+  expect([existsSync(file), atEnd.length]).toEqual([true, 1]);
+  atEnd[0]?.();
+  expect(readFileSync(file, 'utf8')).toBe('a\nb\nc\n');
+  sink.close();
+});
+
+it('a single executable has its parts by name, any other program none', () => {
+  const parts = new Map([['workers/disk.cjs', 'text']]);
+  let isSea = true;
+  const getAsset = (path: string): string => {
+    const text = parts.get(path);
+    if (text === undefined) throw new Error('no such asset');
+    return text;
+  };
+  vi.spyOn(process, 'getBuiltinModule').mockReturnValue({ isSea: () => isSea, getAsset } as never);
+  expect([readEmbeddedAsset('workers/disk.cjs'), readEmbeddedAsset('workers/other.cjs')]).toEqual(['text', undefined]);
+  isSea = false;
+  expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
+});

@@ -1,0 +1,145 @@
+// A log file on a disk that is full for a while: every row stays one line, and what is missing is counted there and told at once.
+import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { openLogSink, type LogSink } from '../../../../src/host/log/log.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
+
+const place = scratch();
+
+/** Bytes that the disk still takes. */
+let room = Infinity;
+/** Writes that the file has not answered yet. */
+let inFlight = 0;
+let said: unknown[];
+const losses = {
+  began: (why: string) => said.push(why),
+  ended: (dropped: number) => said.push(dropped),
+  deleted: () => said.push('deleted'),
+};
+const noSpace = 'ENOSPC: no space left on device, write';
+
+beforeEach(() => {
+  said = [];
+  const { write } = fs;
+  const limited = (fd: number, bytes: Buffer, at: number, length: number, _to: null, done: (e: Error | null, n: number) => void): void => {
+    const taken = Math.min(length, room);
+    inFlight++;
+    const answered = (error: Error | null, n: number): void => {
+      inFlight--;
+      done(error, n);
+    };
+    if (taken === 0) return void setImmediate(answered, new Error(noSpace), 0);
+    room -= taken;
+    write(fd, bytes, at, taken, null, answered);
+  };
+  vi.spyOn(fs, 'write').mockImplementation(limited as never);
+  syncBuiltinESMExports();
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
+  room = Infinity;
+});
+
+const line = (n: number): string => `{"n":${n}}\n`;
+const rows = (path: string): { readonly n?: number; readonly msg?: string; readonly dropped?: number }[] =>
+  readFileSync(path, 'utf8')
+    .trimEnd()
+    .split('\n')
+    .map((text) => JSON.parse(text) as object);
+const numbers = (path: string): (number | undefined)[] => rows(path).flatMap(({ n }) => (n === undefined ? [] : [n]));
+const put = async (sink: LogSink, ...ns: readonly number[]): Promise<void> => {
+  for (const n of ns) sink.write(line(n));
+  do await new Promise((r) => setImmediate(r));
+  while (inFlight > 0);
+};
+const rotation = { bytesMax: 10_000, daysMax: 0, filesMax: 0, localTime: false, compress: false };
+
+it.each([
+  ['within a line', 12],
+  ['between lines', 16],
+  ['before the first', 0],
+])('a disk that is full %s', async (_where, bytes) => {
+  const path = join(place.dir, `full-${bytes}`);
+  const sink = openLogSink(path, bytes === 12 ? rotation : undefined, undefined, losses);
+  room = bytes;
+  await put(sink, 1);
+  for (const n of [2, 3, 4, 5]) await put(sink, n);
+  await until('the loss to be told', () => said.length === 1);
+  room = Infinity;
+  await put(sink, 6, 7);
+  await until('the lines after it', () => readFileSync(path, 'utf8').includes(line(7)));
+  const there = numbers(path);
+  const missing = 7 - there.length;
+  // The line that was begun is whole, and the count stands where the gap is.
+  expect(there).toEqual([...Array.from({ length: 5 - missing }, (_, i) => i + 1), 6, 7]);
+  expect(missing).toBe(bytes === 0 ? 5 : 3);
+  expect(rows(path)[5 - missing]).toMatchObject({ msg: `dropped log lines: ${noSpace}`, dropped: missing });
+  await until('the end to be told', () => said.length === 2);
+  expect(said).toEqual([noSpace, missing]);
+  sink.close();
+});
+
+it('a second time full while the loss is written: nothing is counted twice or forgotten', async () => {
+  const path = join(place.dir, 'twice');
+  const sink = openLogSink(path, undefined, undefined, losses);
+  room = 0;
+  await put(sink, 1);
+  await put(sink, 2, 3);
+  // Enough for a part of the line that tells the loss, which is completed later.
+  room = 20;
+  await put(sink, 4);
+  room = 0;
+  await put(sink, 5);
+  room = Infinity;
+  await put(sink, 6);
+  await until('the last line', () => readFileSync(path, 'utf8').includes(line(6)));
+  expect(numbers(path)).toEqual([6]);
+  expect(rows(path).reduce((sum, { dropped = 0 }) => sum + dropped, 0)).toBe(5);
+  expect(said).toEqual([noSpace, 5]);
+  sink.close();
+});
+
+it('a line that an earlier process left unfinished ends before the next begins', async () => {
+  const path = join(place.dir, 'unfinished');
+  appendFileSync(path, `${line(1)}{"n":`);
+  const sink = openLogSink(path);
+  await put(sink, 2);
+  sink.close();
+  expect(readFileSync(path, 'utf8')).toBe(`${line(1)}{"n":\n${line(2)}`);
+});
+
+it.each([false, true])('a file that was deleted in use begins again, and loses no further line (rotated: %s)', async (isRotated) => {
+  const dir = join(place.dir, `deleted-${isRotated}`);
+  mkdirSync(dir);
+  const path = join(dir, 'log');
+  const sink = openLogSink(path, isRotated ? rotation : undefined, undefined, losses);
+  await put(sink, 1);
+  rmSync(path);
+  await put(sink, 2, 3);
+  expect([numbers(path), said]).toEqual([[2, 3], ['deleted']]);
+  // With its folder, and at the end of the process.
+  rmSync(dir, { recursive: true });
+  sink.write(line(4));
+  sink.close();
+  await until('the line', () => existsSync(path) && numbers(path).includes(4));
+  expect(said).toEqual(['deleted', 'deleted']);
+});
+
+it('a file that was deleted and cannot begin again says how many lines are missing', async () => {
+  const dir = join(place.dir, 'gone');
+  mkdirSync(dir);
+  const path = join(dir, 'log');
+  const sink = openLogSink(path, undefined, undefined, losses);
+  rmSync(dir, { recursive: true });
+  writeFileSync(dir, 'a file in the way');
+  await put(sink, 1, 2);
+  rmSync(dir);
+  await put(sink, 3);
+  expect(said).toEqual([expect.stringMatching(/EEXIST|ENOTDIR/), 'deleted', 2]);
+  expect(rows(path)).toMatchObject([{ dropped: 2 }, { n: 3 }]);
+  sink.close();
+});

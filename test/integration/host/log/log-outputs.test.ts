@@ -1,0 +1,266 @@
+// Where lines go: pipes that are full or closed, sockets with a queue, files that are slow. What is lost is counted, and said.
+import { execFileSync } from 'node:child_process';
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  readSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { openLogSink, PipeLogSink, SocketLogSink } from '../../../../src/host/log/log.ts';
+import { scratch } from '../../../support/member.ts';
+import { until } from '../../../support/wait.mjs';
+
+const place = scratch();
+afterEach(() => {
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+});
+
+const MiB = 1024 * 1024;
+const line = (n: number, bytes = 1000): string => `${String(n).padEnd(bytes - 1, 'x')}\n`;
+const numbers = (text: string): number[] => text.split('\n').flatMap((l) => (/^\d/.test(l) ? [parseInt(l, 10)] : []));
+const upTo = (n: number): number[] => Array.from({ length: n }, (_, i) => i);
+const lossOf = (text: string): unknown => JSON.parse(text.split('\n').find((l) => l.startsWith('{')) ?? 'null');
+
+describe('a pipe', () => {
+  let made = 0;
+  let reader: number;
+  let writer: number;
+  let sink: PipeLogSink;
+
+  beforeEach(() => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const path = join(place.dir, `pipe${++made}`);
+    execFileSync('mkfifo', [path]);
+    reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
+    sink = new PipeLogSink(writer, true);
+  });
+
+  /** What is in the pipe now. */
+  function read(): string {
+    const into = Buffer.alloc(MiB);
+    let text = '';
+    try {
+      for (let n = readSync(reader, into); n > 0; n = readSync(reader, into)) text += into.toString('latin1', 0, n);
+    } catch {
+      // Empty, and not closed.
+    }
+    return text;
+  }
+  /** Reads on while the sink goes on writing. */
+  function readAll(): string {
+    let text = '';
+    for (let part = read(); part !== ''; part = read()) {
+      text += part;
+      vi.advanceTimersByTime(10);
+    }
+    return text;
+  }
+
+  it('has each line at once while somebody reads', () => {
+    sink.write('a\n');
+    sink.write('ü\n');
+    expect([Buffer.from(read(), 'latin1').toString(), vi.getTimerCount()]).toEqual(['a\nü\n', 0]);
+    sink.close();
+  });
+
+  it('that is full has the rest every 10 ms, in order and whole', () => {
+    for (const n of upTo(300)) sink.write(line(n));
+    expect(vi.getTimerCount()).toBe(1);
+    const first = read();
+    expect(first.length).toBeGreaterThan(60_000);
+    vi.advanceTimersByTime(9);
+    expect(read()).toBe('');
+    vi.advanceTimersByTime(1);
+    expect(first + readAll()).toBe(
+      upTo(300)
+        .map((n) => line(n))
+        .join(''),
+    );
+    expect(vi.getTimerCount()).toBe(0);
+    sink.write('next\n');
+    expect(read()).toBe('next\n');
+    sink.close();
+  });
+
+  it('holds a mebibyte and says how many lines were lost beyond', () => {
+    for (const n of upTo(2000)) sink.write(line(n));
+    const text = readAll();
+    const { length } = numbers(text);
+    expect(numbers(text)).toEqual(upTo(length));
+    // With what the pipe itself takes.
+    expect([length * 1000 > MiB + 50_000, length * 1000 <= MiB + 65_536 + 1000]).toEqual([true, true]);
+    expect(lossOf(text)).toMatchObject({ level: 'warn', msg: 'dropped log lines: nobody read them', dropped: 2000 - length });
+    for (const n of upTo(2000)) sink.write(line(n));
+    expect(lossOf(readAll())).toMatchObject({ dropped: 2000 - length });
+    sink.close();
+  });
+
+  it('whose reader is gone is written to no more', () => {
+    for (const n of upTo(100)) sink.write(line(n));
+    closeSync(reader);
+    vi.advanceTimersByTime(20);
+    sink.write('nobody\n');
+    expect(vi.getTimerCount()).toBe(0);
+    sink.flush();
+    sink.close();
+  });
+
+  it('is waited for half a second at the end, and given up then', () => {
+    let now = 1000;
+    vi.spyOn(Date, 'now').mockImplementation(() => (now += 100));
+    for (const n of upTo(100)) sink.write(line(n));
+    sink.flush();
+    expect(now).toBe(1600);
+    read();
+    sink.flush();
+    expect(numbers(read()).at(-1)).toBe(99);
+    sink.close();
+  });
+
+  it('is closed with the sink that opened it, and left to its owner otherwise', () => {
+    for (const n of upTo(100)) sink.write(line(n));
+    sink.close();
+    expect(vi.getTimerCount()).toBe(0);
+    expect(() => fstatSync(writer)).toThrow('EBADF');
+    sink.write('too late\n');
+    const path = openSync('/dev/null', 'w');
+    new PipeLogSink(path, false).close();
+    closeSync(path);
+  });
+});
+
+describe('a socket', () => {
+  /** A process's stream as far as it is used here. */
+  const stream = {
+    writableLength: 0,
+    lines: [] as string[],
+    write: (text: string) => stream.lines.push(text),
+    listeners: () => [],
+    on: vi.fn(),
+    _handle: { setBlocking: vi.fn() },
+  };
+
+  it('queues a mebibyte for its reader, and says how many lines were lost beyond', () => {
+    const sink = new SocketLogSink(stream as unknown as NodeJS.WriteStream);
+    expect(stream._handle.setBlocking).toHaveBeenCalledWith(false);
+    expect(stream.on).toHaveBeenCalledWith('error', expect.any(Function));
+    stream.writableLength = MiB;
+    sink.write('a');
+    stream.writableLength = MiB + 1;
+    sink.write('b');
+    sink.write('c');
+    stream.writableLength = 0;
+    sink.write('d');
+    sink.write('e');
+    expect([stream.lines[0], ...stream.lines.slice(2)]).toEqual(['a', 'd', 'e']);
+    expect(lossOf(stream.lines[1] ?? '')).toMatchObject({ msg: 'dropped log lines: nobody read them', dropped: 2 });
+    sink.flush();
+    sink.close();
+  });
+
+  it('has one listener, however many sinks write to it', () => {
+    const shared = new PassThrough();
+    for (let i = 0; i < 20; i++) new SocketLogSink(shared as unknown as NodeJS.WriteStream).close();
+    expect(shared.listenerCount('error')).toBe(1);
+    shared.emit('error', new Error('the reader is gone'));
+  });
+});
+
+it('a pipe that was closed is written to no more, whoever has its number now', () => {
+  const fd = openSync(join(place.dir, 'closed'), 'w');
+  const sink = new PipeLogSink(fd, true);
+  sink.close();
+  const other = join(place.dir, 'other');
+  const next = openSync(other, 'w');
+  sink.write('late\n');
+  sink.flush();
+  closeSync(next);
+  expect([next, readFileSync(other, 'utf8')]).toEqual([fd, '']);
+});
+
+describe('a file', () => {
+  const openFiles = (): string[] =>
+    readdirSync('/proc/self/fd').flatMap((fd) => {
+      try {
+        return [readlinkSync(`/proc/self/fd/${fd}`)];
+      } catch {
+        return [];
+      }
+    });
+
+  it('is gone on with, and closed with the last write', async () => {
+    const path = join(place.dir, 'file');
+    writeFileSync(path, 'before\n', { mode: 0o600 });
+    const sink = openLogSink(path);
+    sink.write('a\n');
+    sink.write('b\n');
+    expect(openFiles()).toContain(path);
+    sink.close();
+    sink.close();
+    sink.write('c\n');
+    expect(readFileSync(path, 'utf8')).toBe('before\na\nb\n');
+    await until('the file to be closed', () => !openFiles().includes(path));
+    const idle = openLogSink(path);
+    idle.close();
+    expect(openFiles()).not.toContain(path);
+  });
+
+  it('is for its owner alone, and its folder must be there unless it rotates', () => {
+    const path = join(place.dir, 'none', 'file');
+    expect(() => openLogSink(path)).toThrow('ENOENT');
+    openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false }).close();
+    expect([statSync(path).mode & 0o777, statSync(join(place.dir, 'none')).mode & 0o777]).toEqual([0o600, 0o700]);
+  });
+
+  it('that is slow has lines held for it up to a bound, and is told how many were lost', async () => {
+    const path = join(place.dir, 'slow');
+    const sink = openLogSink(path, undefined, 100);
+    // The first is on its way at once; ten more are held.
+    for (const n of upTo(30)) sink.write(line(n, 10));
+    await until('all to be written', () => readFileSync(path, 'utf8').includes('dropped'));
+    const text = readFileSync(path, 'utf8');
+    expect([numbers(text), lossOf(text)]).toEqual([
+      upTo(11),
+      expect.objectContaining({ msg: 'dropped log lines: the file is too slow', dropped: 19 }),
+    ]);
+    sink.write('next\n');
+    await until('the next', () => readFileSync(path, 'utf8').endsWith('next\n'));
+    expect(readFileSync(path, 'utf8').match(/dropped":/g)?.length).toBe(1);
+    // As many as fit although the one before may not be done.
+    for (const n of upTo(10)) sink.write(line(n, 10));
+    sink.flush();
+    expect(numbers(readFileSync(path, 'utf8'))).toEqual([...upTo(11), ...upTo(10)]);
+    sink.close();
+  });
+
+  it('that rotates is filled as far as lines fit, and a line that is too long has one of its own', async () => {
+    const dir = join(place.dir, 'rotates');
+    mkdirSync(dir);
+    const path = join(dir, 'log');
+    const sink = openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false });
+    const wanted = [10, 30, 30, 30, 30, 150, 20, 80, 1];
+    wanted.forEach((bytes, n) => sink.write(line(n, bytes + 1)));
+    const all = (): string[] =>
+      readdirSync(dir)
+        .sort()
+        .reverse()
+        .map((name) => readFileSync(join(dir, name), 'utf8'));
+    await until('all lines', () => numbers(all().join('')).length === wanted.length);
+    // The newest has the name; those before it are in order of their time.
+    const [newest = '', ...old] = all().reverse();
+    expect([...old, newest].map((text) => numbers(text))).toEqual([[0, 1, 2], [3, 4], [5], [6], [7, 8]]);
+    sink.close();
+  });
+});

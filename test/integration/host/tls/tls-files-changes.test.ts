@@ -1,0 +1,153 @@
+// Files that have been still for a while are told from changed ones by their times; and what each side of a connection shows.
+import { copyFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import type { TLSSocket } from 'node:tls';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';
+import { Authority } from '../../../support/certificates.ts';
+import { scratch } from '../../../support/member.ts';
+
+const place = scratch();
+const authority = new Authority(`${place.dir}/ca`);
+const a = authority.issue('a');
+const b = authority.issue('b');
+const [certFile, keyFile, crlFile] = [`${place.dir}/cert`, `${place.dir}/key`, `${place.dir}/crl`];
+
+const told: string[] = [];
+const log: Log = { ...silentLog, info: (message) => void told.push(message), warn: (message) => void told.push(message) };
+let now: number;
+beforeEach(() => {
+  told.length = 0;
+  copyFileSync(a.cert, certFile);
+  copyFileSync(a.key, keyFile);
+  // A second later, at which nothing of a file is fresh any more.
+  now = Date.now() + 1000;
+  vi.spyOn(Date, 'now').mockImplementation(() => now);
+});
+afterEach(() => vi.restoreAllMocks());
+
+const filesOf = (over: Partial<TlsFilesOptions> = {}): TlsFiles =>
+  new TlsFiles({
+    certFile,
+    keyFile,
+    clientCertFile: '',
+    clientKeyFile: '',
+    trustedCaFile: authority.ca,
+    crlFile: '',
+    clientCertAuth: false,
+    allowedCommonNames: [],
+    allowedHostnames: [],
+    ciphers: 'TLS_AES_128_GCM_SHA256',
+    minVersion: 'TLSv1.3',
+    maxVersion: undefined,
+    selfSigned: false,
+    log,
+    ...over,
+  });
+
+/** Writes a file anew, so that its times differ from those it had. */
+function change(path: string, bytes: Uint8Array | string): void {
+  const before = statSync(path, { throwIfNoEntry: false })?.ctimeMs;
+  do writeFileSync(path, bytes);
+  while (statSync(path).ctimeMs === before);
+}
+
+describe('files that were still for a while', () => {
+  it('are used again once they change, and said to be', () => {
+    const files = filesOf();
+    const listener = files.listenerTls();
+    expect([listener.refresh(), told]).toEqual([undefined, []]);
+    change(certFile, readFileSync(b.cert));
+    change(keyFile, readFileSync(b.key));
+    expect(listener.refresh()?.cert).toEqual(readFileSync(b.cert));
+    // The same content under a new time is nothing new.
+    change(keyFile, readFileSync(b.key));
+    expect([listener.refresh(), told]).toEqual([undefined, ['reloaded TLS files']]);
+  });
+
+  it('that are broken are told of once for each reason', () => {
+    const listener = filesOf().listenerTls();
+    const failed = 'failed to reload TLS files; the former ones stay in use';
+    change(certFile, 'junk');
+    listener.refresh();
+    change(certFile, 'junk');
+    listener.refresh();
+    expect(told).toEqual([failed]);
+    change(certFile, readFileSync(b.cert));
+    listener.refresh();
+    expect(told).toEqual([failed, failed]);
+    change(certFile, readFileSync(a.cert));
+    listener.refresh();
+    change(certFile, readFileSync(b.cert));
+    listener.refresh();
+    expect(told).toEqual([failed, failed, failed]);
+  });
+
+  it('and name revoked certificates are read again when they change, and let nobody in when they are broken', () => {
+    const serial = (path: string): string => new X509Certificate(readFileSync(path)).serialNumber;
+    /** Node gives each certificate with the one that signed it. */
+    const peer = (path: string, signedBy?: string): TLSSocket => {
+      const issuerCertificate = signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };
+      return {
+        authorized: true,
+        getPeerCertificate: () => ({ subject: {} }),
+        getPeerX509Certificate: () => ({ serialNumber: serial(path), issuerCertificate }),
+      } as unknown as TLSSocket;
+    };
+    const files = filesOf({ crlFile });
+    change(crlFile, readFileSync(authority.revoke().pem));
+    expect(files.verifyServer(peer(a.cert, b.cert))).toBeUndefined();
+    change(crlFile, readFileSync(authority.revoke(b).pem));
+    const revoked = `transport: certificate serial ${BigInt(`0x${serial(b.cert)}`)} revoked`;
+    expect([files.verifyServer(peer(b.cert)), files.verifyServer(peer(a.cert, b.cert)), files.verifyServer(peer(a.cert))]).toEqual([
+      revoked,
+      revoked,
+      undefined,
+    ]);
+    change(crlFile, 'junk');
+    expect([1, 2].map(() => files.verifyServer(peer(a.cert)))).toEqual(['x509: malformed crl', 'x509: malformed crl']);
+  });
+});
+
+it('connections to peers share what OpenSSL has made of the files, until these change', () => {
+  const files = filesOf();
+  const { secureContext } = files.dialOptions();
+  expect(secureContext).toBeDefined();
+  expect(files.dialOptions().secureContext).toBe(secureContext);
+  change(certFile, readFileSync(b.cert));
+  change(keyFile, readFileSync(b.key));
+  expect(files.dialOptions()).toMatchObject({ cert: readFileSync(b.cert) });
+  expect(files.dialOptions().secureContext).not.toBe(secureContext);
+  change(certFile, readFileSync(a.cert));
+  change(keyFile, readFileSync(a.key));
+});
+
+it('a member shows another certificate where it is the client, when there is one', () => {
+  const read = (path: string): Buffer => readFileSync(path);
+  const one = filesOf();
+  expect(one.dialOptions()).toMatchObject({ cert: read(a.cert), key: read(a.key), ca: read(authority.ca) });
+  const two = filesOf({ clientCertFile: b.cert, clientKeyFile: b.key, maxVersion: 'TLSv1.3' });
+  expect(two.dialOptions()).toMatchObject({ cert: read(b.cert), key: read(b.key), maxVersion: 'TLSv1.3', minVersion: 'TLSv1.3' });
+  expect(two.listenerTls().options).toMatchObject({
+    cert: read(a.cert),
+    key: read(a.key),
+    maxVersion: 'TLSv1.3',
+    honorCipherOrder: true,
+    allowPartialTrustChain: true,
+    rejectUnauthorized: false,
+  });
+  expect([one.dialOptions().maxVersion, filesOf({ trustedCaFile: '' }).dialOptions().ca]).toEqual([undefined, undefined]);
+});
+
+it('a file may have 4 MiB, and each authority in a bundle must be one', () => {
+  const large = `${place.dir}/large`;
+  const pem = readFileSync(authority.ca, 'latin1');
+  const bytesMax = 4 * 1024 * 1024;
+  writeFileSync(large, pem.padEnd(bytesMax, '\n'));
+  filesOf({ trustedCaFile: large });
+  writeFileSync(large, pem.padEnd(bytesMax + 1, '\n'));
+  expect(() => filesOf({ trustedCaFile: large })).toThrow(`${large}: larger than ${bytesMax} bytes`);
+  writeFileSync(large, `${pem}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n`);
+  expect(() => filesOf({ trustedCaFile: large })).toThrow(`${large}: x509: malformed certificate: `);
+});

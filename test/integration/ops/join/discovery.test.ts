@@ -1,0 +1,68 @@
+// What a new member makes of SRV records: which URLs count, under which names, and what it says when none do.
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import type { ServerConfig } from '../../../../src/server/config/config.ts';
+import { discoverCluster } from '../../../../src/ops/join/discovery.ts';
+import { DnsServer } from '../../../support/dns.ts';
+
+let dns: DnsServer;
+const former = process.env.TSETCD_DNS_SERVERS;
+beforeAll(async () => {
+  dns = await DnsServer.start();
+  process.env.TSETCD_DNS_SERVERS = dns.address;
+});
+afterAll(() => {
+  if (former === undefined) delete process.env.TSETCD_DNS_SERVERS;
+  else process.env.TSETCD_DNS_SERVERS = former;
+  dns.close();
+});
+beforeEach(() => dns.records.clear());
+
+const secure = '_etcd-server-ssl._tcp.cluster.test';
+const plain = '_etcd-server._tcp.cluster.test';
+const at = (port: number) => ({ target: '127.0.0.1', port });
+
+/** The cluster that a member at `own` finds, and the errors in its log. */
+async function found(own: string): Promise<{ cluster: Record<string, readonly string[]>; errors: unknown[] }> {
+  const errors: unknown[] = [];
+  const tell = (_message: string, fields?: Record<string, unknown>): void => {
+    if (fields?.['error'] !== undefined) errors.push(fields['error']);
+  };
+  const log = { ...silentLog, info: tell, warn: tell } as Log;
+  const config = {
+    name: 'me',
+    initialAdvertisePeerUrls: [own],
+    discovery: { kind: 'srv', domain: 'cluster.test', serviceName: '' },
+  } as unknown as ServerConfig;
+  const { initialCluster } = await discoverCluster(config, log, () => Promise.reject(new Error('there is no registry')));
+  return { cluster: Object.fromEntries(initialCluster), errors };
+}
+
+it('members have the scheme of their service; those of both are numbered in one row', async () => {
+  dns.records.set(secure, [at(1), at(2)]);
+  dns.records.set(plain, [at(3), at(4)]);
+  expect(await found('http://127.0.0.1:3')).toEqual({
+    cluster: { 0: ['https://127.0.0.1:1'], 1: ['https://127.0.0.1:2'], me: ['http://127.0.0.1:3'], 2: ['http://127.0.0.1:4'] },
+    errors: [],
+  });
+});
+
+it('a record of this member under the other scheme is left out, and the reason told when it was the only one', async () => {
+  dns.records.set(secure, [at(3)]);
+  dns.records.set(plain, [at(3), at(4)]);
+  const { cluster, errors } = await found('http://127.0.0.1:3');
+  expect(cluster).toEqual({ me: ['http://127.0.0.1:3'], 0: ['http://127.0.0.1:4'] });
+  const mismatch =
+    'error querying DNS SRV records for _etcd-server-ssl bootstrap at https://127.0.0.1:3 from DNS for etcd-server-ssl has scheme mismatch with expected peer http://127.0.0.1:3';
+  expect(errors).toEqual([mismatch, mismatch]);
+  dns.records.set(secure, [at(3), at(5)]);
+  expect((await found('http://127.0.0.1:3')).errors).toEqual([]);
+});
+
+it('without a record there is no cluster, nor without one of this member', async () => {
+  await expect(found('http://127.0.0.1:3')).rejects.toThrow(
+    /^error setting up initial cluster: error querying .*_etcd-server-ssl .*\n.*_etcd-server /,
+  );
+  dns.records.set(plain, [at(4)]);
+  await expect(found('http://127.0.0.1:3')).rejects.toThrow('cannot find local etcd member "me" in SRV records');
+});

@@ -1,0 +1,230 @@
+// What keeps `tsetcd server --join` from adding itself, and what it starts with when nothing does.
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { requestPromotionToVoter, joinCluster, type JoinOptions, fetchCurrentMembership } from '../../../../src/ops/join/join.ts';
+import type { MemberParticipation } from '../../../../src/ops/join/voter-connectivity.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import type { PeerReachability } from '../../../../src/server/consensus/peer-transport.ts';
+import type { RunningServer } from '../../../../src/server/server.ts';
+import { FakeCluster } from '../../../support/fake-member.ts';
+import { freePorts } from '../../../support/free-ports.mjs';
+import { nobody } from '../../../support/nobody.ts';
+import { sleep } from '../../../support/wait.mjs';
+
+const open: { close(): unknown }[] = [];
+afterEach(async () => {
+  for (const one of open.splice(0)) await one.close();
+});
+
+/** What the members tell each other, and this one, at their peer URLs. */
+async function peers(
+  answer: () => { readonly members: readonly object[]; readonly cluster?: string; readonly id?: string },
+): Promise<string> {
+  const server: Server = createServer((request, response) => {
+    const { members, cluster = '3.7.0', id = '7' } = answer();
+    response.setHeader('X-Etcd-Cluster-Id', id);
+    if (request.url === '/members') response.end(`${JSON.stringify(members)}\n`);
+    else if (request.url === '/version') response.end(JSON.stringify({ etcdserver: cluster, etcdcluster: cluster }));
+    else response.writeHead(404).end();
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  open.push(server);
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+interface Known {
+  /** Beside the member that answers. */
+  readonly others?: (own: string) => readonly MessageInit<Member>[];
+  readonly cluster?: string;
+  readonly id?: string;
+  readonly advertise?: string;
+  readonly name?: string;
+}
+
+/** Joins a cluster of one that knows this. */
+async function join({ others = () => [], cluster, id, advertise, name = 'late' }: Known = {}): Promise<{
+  result: Promise<unknown>;
+  own: string;
+}> {
+  const [clientPort = 0, peerPort = 0] = await freePorts(2);
+  const own = advertise ?? `http://127.0.0.1:${peerPort}`;
+  const more = others(own);
+  const shown = (m: MessageInit<Member>, i: number): object => ({
+    id: i + 1,
+    name: m.name ?? '',
+    peerURLs: m.peerURLs,
+    clientURLs: m.clientURLs ?? [],
+  });
+  const peer = await peers(() => ({
+    members: [{ name: 'm1', peerURLs: [peer], clientURLs: ['http://127.0.0.1:2'] }, ...more].map(shown),
+    ...(cluster === undefined ? {} : { cluster }),
+    ...(id === undefined ? {} : { id }),
+  }));
+  const fake = await FakeCluster.start([
+    { member: { peerURLs: [peer] } },
+    ...more.map((m) => ({ member: { name: '', clientURLs: [], ...m } })),
+  ]);
+  open.push(fake);
+  const argv = [`--name=${name}`, `--join=${fake.endpoints[0]}`, `--listen-client-urls=http://127.0.0.1:${clientPort}`];
+  argv.push(`--listen-peer-urls=http://127.0.0.1:${peerPort}`, `--initial-advertise-peer-urls=${own}`);
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
+  const result = joinCluster(options);
+  result.catch(() => undefined);
+  return { result, own };
+}
+
+describe('a cluster is left alone', () => {
+  it.each<readonly [string, Known, RegExp]>([
+    ['that has a member of this name', { name: 'm1' }, /^the cluster has a member called "m1" already, at http:/],
+    ['of another id than the endpoints have', { id: '8' }, /lead from here to another cluster than/],
+    ['that is newer', { cluster: '3.9.0' }, /^the cluster is at version 3\.9\.0, and this program at 3\.7/],
+    [
+      'where this member has served already',
+      { others: (own) => [{ name: 'late', peerURLs: [own], clientURLs: ['http://127.0.0.1:3'] }] },
+      /\(late\) has served at these peer URLs already, but there is no data in /,
+    ],
+  ])('%s', async (_what, known, why) => {
+    await expect((await join(known)).result).rejects.toThrow(why);
+  });
+});
+
+it('a member that has its data goes on without an answer', async () => {
+  const argv = ['--name=late', `--join=${nobody}`, '--listen-peer-urls=http://127.0.0.1:0'];
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
+  expect(await fetchCurrentMembership(options)).toBe(options.config);
+});
+
+it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer for a member that has its data', async () => {
+  const proxy = await FakeCluster.start([{ member: { ID: 0n, name: 'proxy', peerURLs: [] } }]);
+  open.push(proxy);
+  const argv = [
+    '--name=late',
+    `--join=${proxy.endpoints[0]}`,
+    '--listen-peer-urls=http://127.0.0.1:0',
+    '--listen-client-urls=http://127.0.0.1:0',
+  ];
+  const { config } = buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
+  const options = { config: config as JoinOptions['config'], log: silentLog, env: {} };
+  await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);
+  expect(await fetchCurrentMembership(options)).toBe(options.config);
+});
+
+describe('the vote of a learner', () => {
+  /** Answers of the leader, one for each time that it is asked. */
+  function asked(isLearner: boolean, ...answers: (Status | undefined)[]): { readonly told: string[]; readonly times: () => number } {
+    return askedIn([voter(1n), voter(2n), learner(5n)], isLearner, ...answers);
+  }
+  const voter = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:2380`], isLearner: false });
+  const learner = (id: bigint) => ({ id, name: 'late', peerUrls: ['http://late:2380'], isLearner: true });
+  /** A member that does not run. */
+  const absent = 9n;
+  const both = { reaches: true, isReached: true };
+  const links = new Map<bigint, PeerReachability>();
+  let present: readonly MemberParticipation[] | undefined;
+  let advertised = ['http://late:2380'];
+  afterEach(() => {
+    links.clear();
+    advertised = ['http://late:2380'];
+    present = undefined;
+  });
+  function askedIn(
+    members: readonly ReturnType<typeof voter>[],
+    isLearner: boolean,
+    ...answers: (Status | undefined)[]
+  ): { readonly told: string[]; readonly times: () => number } {
+    const told: string[] = [];
+    let times = 0;
+    const tell = (text: string, { reason = text }: { reason?: string } = {}): void => void told.push(reason);
+    const log = { ...silentLog, info: tell, warn: tell } as Log;
+    const member = {
+      isLearner,
+      memberId: 5n,
+      cluster: { members: () => members, member: () => ({ peerUrls: ['http://late:2380'] }) },
+      isConnectedWith: (id: bigint) => id !== absent,
+      linkWith: (id: bigint) => links.get(id) ?? both,
+      promoteMember(id: bigint, done: (error?: Error) => void) {
+        expect(id).toBe(5n);
+        const answer = answers[times++];
+        if (answer === undefined) this.isLearner = false;
+        setImmediate(() => done(answer === undefined ? undefined : new RpcError(answer)));
+      },
+    };
+    requestPromotionToVoter({ member } as unknown as RunningServer, log, { waitMs: 1200, present: () => Promise.resolve(present), advertised });
+    return { told, times: () => times };
+  }
+
+  it('is asked for until it is given, and each reason told once', async () => {
+    const { told, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('this member has caught up and has its vote');
+    expect([times(), told.length]).toEqual([3, 3]);
+  });
+
+  it('that would make two voters of one is asked for after a while, or when a third member is there', async () => {
+    const began = performance.now();
+    const { told } = askedIn([voter(1n), learner(5n)], true, undefined);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/^from now on the cluster needs both/);
+    expect([performance.now() - began > 1200, told.at(-2)]).toEqual([true, 'this member has caught up and has its vote']);
+    const third = askedIn([voter(1n), learner(5n), learner(6n)], true, undefined);
+    await expect.poll(() => third.told.at(-1)).toBe('this member has caught up and has its vote');
+    // One that never started, or has failed since, is no third member.
+    expect(askedIn([voter(1n), learner(5n), learner(absent)], true, undefined).times()).toBe(0);
+  });
+
+  it('is not asked for while a voter that runs is not connected with it in both directions', async () => {
+    const without = ": with this member's vote, the cluster could lose fewer members than now";
+    const [there, back] = ['this member does not reach m2 at http://h2:2380', 'm2 does not reach this member at http://late:2380'];
+    links.set(2n, { reaches: false, isReached: false });
+    present = [{ id: 2n, takesPart: true }];
+    const { told, times } = asked(true, undefined);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe(`${there}, and ${back}${without}`);
+    links.set(2n, { reaches: false, isReached: true });
+    await expect.poll(() => told.at(-1)).toBe(`${there}${without}`);
+    links.set(2n, { reaches: true, isReached: false });
+    await expect.poll(() => told.at(-1)).toBe(`${back}${without}`);
+    expect(times()).toBe(0);
+    links.clear();
+    await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+  });
+
+  it('is missing after a wrong peer URL was corrected in the flags alone, and the log says what else to do', async () => {
+    links.set(2n, { reaches: true, isReached: false });
+    advertised = ['http://right:2380'];
+    const { told } = asked(true, undefined);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
+    links.clear();
+    await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+  });
+
+  it('is asked for at once when that voter is down, or nobody knows', async () => {
+    links.set(2n, { reaches: false, isReached: false });
+    for (present of [[{ id: 2n, takesPart: false }], [], undefined]) {
+      const { told } = asked(true, undefined);
+      await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+    }
+  });
+
+  it('is asked for when the machine of that voter has hung or lost power, though its connections seem to be open', async () => {
+    links.set(2n, { reaches: false, isReached: true });
+    expect(asked(true, undefined).times()).toBe(0);
+    for (const takesPart of [false, undefined]) {
+      present = [{ id: 2n, takesPart }];
+      const { told } = asked(true, undefined);
+      await expect.poll(() => told.at(-1)).toBe('this member has caught up and has its vote');
+    }
+  });
+
+  it('is not asked for by a voter, nor again after a refusal that stays', async () => {
+    expect(asked(false).told).toEqual([]);
+    const { times } = asked(true, errors.memberNotFound, undefined);
+    await sleep(700);
+    expect(times()).toBe(1);
+  });
+});

@@ -1,0 +1,179 @@
+// `tsetcd server --join` before a cluster that takes the member, now or after a while, or never.
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
+import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { joinCluster, type JoinOptions, fetchCurrentMembership } from '../../../../src/ops/join/join.ts';
+import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { freePorts } from '../../../support/free-ports.mjs';
+import { nobody } from '../../../support/nobody.ts';
+import { ScriptedMember } from '../../commands/scripted-member.ts';
+
+let member: ScriptedMember;
+let peer: Server;
+let members: Member[];
+/** With what the cluster refuses another member, one answer after the other. */
+let refusals: Status[];
+let added: unknown[];
+let told: unknown[];
+let own: string;
+let peerUrl: string;
+let config: JoinOptions['config'];
+
+const configOf = (...more: string[]): JoinOptions['config'] => {
+  const argv = ['--name=late', `--join=${member.url}`, ...more];
+  return buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined })).config as JoinOptions['config'];
+};
+beforeEach(async () => {
+  member = await ScriptedMember.start();
+  [refusals, added, told] = [[], [], []];
+  peer = createServer((request, response) => {
+    response.setHeader('X-Etcd-Cluster-Id', '7');
+    const known = members.map(({ ID, name, peerURLs, clientURLs }) => ({ id: Number(ID), name, peerURLs, clientURLs }));
+    response.end(request.url === '/members' ? JSON.stringify(known) : '{"etcdserver":"3.7.0","etcdcluster":"3.7.0"}');
+  });
+  await new Promise<void>((resolve) => peer.listen(0, '127.0.0.1', resolve));
+  peerUrl = `http://127.0.0.1:${(peer.address() as AddressInfo).port}`;
+  members = [{ ID: 1n, name: 'm1', peerURLs: [peerUrl], clientURLs: [member.url], isLearner: false }];
+  const header = { clusterId: 7n };
+  member
+    .on(Cluster.memberList, () => ({ header, members }))
+    .on(Cluster.memberAdd, ({ peerURLs, isLearner }) => {
+      const refusal = refusals.shift();
+      if (refusal !== undefined) throw new RpcError(refusal);
+      added.push({ peerURLs, isLearner });
+      members = [...members, { ID: 2n, name: '', peerURLs, clientURLs: [], isLearner }];
+      return { header, member: members[1], members };
+    });
+  const [clientPort = 0, peerPort = 0] = await freePorts(2);
+  own = `http://127.0.0.1:${peerPort}`;
+  config = configOf(
+    `--listen-client-urls=http://127.0.0.1:${clientPort}`,
+    `--listen-peer-urls=${own}`,
+    `--initial-advertise-peer-urls=${own}`,
+  );
+});
+afterEach(async () => {
+  peer.closeAllConnections();
+  peer.close();
+  await member.close();
+});
+const log = {
+  ...silentLog,
+  info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields.reason)),
+} as Log;
+const join = async (): Promise<unknown> => [...(await joinCluster({ config, log, env: {} })).initialCluster];
+
+it('a member whose quota the data exceeds is refused before it is added', async () => {
+  member.on(Maintenance.status, () => ({ dbSize: 3 * 2 ** 30, dbSizeQuota: 2 ** 33 }));
+  await expect(join()).rejects.toThrow(`--quota-backend-bytes=${2 ** 33}`);
+  expect(added).toEqual([]);
+});
+
+describe('a new member', () => {
+  const cluster = (): unknown => [
+    ['late', [own]],
+    ['m1', [peerUrl]],
+  ];
+
+  it('is added as a learner, and knows all members then', async () => {
+    expect(await join()).toEqual(cluster());
+    expect(added).toEqual([{ peerURLs: [own], isLearner: true }]);
+    // An earlier attempt was ended behind that: it is not added twice.
+    expect(await join()).toEqual(cluster());
+    expect(added).toHaveLength(1);
+  });
+
+  it('starts where it is awaited as the second voter: there is no leader without it', async () => {
+    members = [...members, { ID: 2n, name: '', peerURLs: [own], clientURLs: [], isLearner: false }];
+    member.on(Cluster.memberList, ({ linearizable }) => {
+      if (linearizable) throw new RpcError(errors.noLeader);
+      return { header: { clusterId: 7n }, members };
+    });
+    expect(await join()).toEqual(cluster());
+    expect(added).toEqual([]);
+  });
+
+  it('waits while the cluster cannot take it, and says each reason once', async () => {
+    refusals = [errors.tooManyLearners, errors.tooManyLearners, errors.memberNotEnoughStarted, errors.notLeader];
+    expect(await join()).toEqual(cluster());
+    expect(told).toEqual([
+      'another learner is catching up, and there may be only so many (--max-learners)',
+      'one more failure could stop it (re-configuration failed due to not enough started members). All its members answer; they may have met only now.',
+      `no answer from a cluster with a leader at ${member.url} (not leader)`,
+      'its members do not know of this one yet',
+    ]);
+  });
+
+  it('waits for another learner while that runs, and says which one does not', async () => {
+    const learner = (url: string) => ({ ID: 0xabn, name: 'm2', peerURLs: [url], clientURLs: ['http://m2:2379'], isLearner: true });
+    const alone = members;
+    // It is away, comes back, and is taken out.
+    const phases = [[...alone, learner(`http://${nobody}`)], [...alone, learner(peerUrl)], alone];
+    member.on(Cluster.memberList, () => {
+      members = phases.shift() ?? members;
+      return { header: { clusterId: 7n }, members };
+    });
+    expect(await join()).toEqual(cluster());
+    expect(told.slice(0, 2)).toEqual([
+      `m2 is a learner, and gives no answer at http://${nobody}: start it again, or take it out with tsetcd member remove ab`,
+      'm2 is a learner, and there may be only 1 (--max-learners): tsetcd member promote ab gives it its vote',
+    ]);
+  });
+
+  it.each([
+    [errors.userEmpty, 'the cluster has users, and adding a member takes one with the root role (user name is empty): --join-user NAME'],
+    [errors.permissionDenied, 'the cluster has users, and adding a member takes one with the root role (permission denied): '],
+    [errors.peerURLExist, 'some of http://127.0.0.1:'],
+    [errors.memberBadURLs, 'given member URLs are invalid'],
+  ])('is told what waiting does not mend: %o', async (status, why) => {
+    refusals = [status];
+    await expect(join()).rejects.toThrow(why);
+  });
+});
+
+it('the port for other members is no port to join at', async () => {
+  const there = { ...config, join: { ...config.join, endpoints: [peerUrl] } };
+  await expect(joinCluster({ config: there, log, env: {} })).rejects.toThrow(
+    /^no member serves clients at http:.*--listen-client-urls, usually 2379/,
+  );
+});
+
+it('a member that has its data only asks who the others are', async () => {
+  members = [...members, { ID: 0xabn, name: '', peerURLs: ['http://b:2', 'http://b:1'], clientURLs: [], isLearner: false }];
+  const { initialCluster, join: asked } = await fetchCurrentMembership({ config, log: silentLog, env: {} });
+  expect([...initialCluster]).toEqual([
+    ['late', [own]],
+    ['m1', [peerUrl]],
+    ['ab', ['http://b:1', 'http://b:2']],
+  ]);
+  // Data of another cluster, or of the member that answers, is refused later.
+  expect(asked?.found).toMatchObject({ clusterId: 7n });
+  member.on(Cluster.memberList, () => {
+    throw new RpcError(errors.userEmpty);
+  });
+  expect((await fetchCurrentMembership({ config, log: silentLog, env: {} })).join?.found).toEqual({ memberId: 0n, clusterId: 0n });
+  expect(added).toEqual([]);
+});
+
+describe('how it asks', () => {
+  const asked = (env: NodeJS.ProcessEnv, ...words: string[]): Promise<unknown> =>
+    joinClientOptions(configOf(...words), env).then(
+      ({ username, password, tls }) => [username, password, tls],
+      (error: Error) => error.message,
+    );
+
+  it('with a user and his password, or not at all', async () => {
+    expect(await asked({})).toEqual([undefined, undefined, undefined]);
+    expect(await asked({ TSETCD_JOIN_PASSWORD: 'pw' }, '--join-user=ann')).toEqual(['ann', 'pw', undefined]);
+    expect(await asked({}, '--join-user=ann')).toBe('no password for --join-user ann: set TSETCD_JOIN_PASSWORD or --join-password-file');
+    expect(await asked({}, '--join-user=ann', '--join-password-file=/nowhere/at/all')).toBe(
+      'open /nowhere/at/all: no such file or directory',
+    );
+  });
+});

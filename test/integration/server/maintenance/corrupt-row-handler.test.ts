@@ -1,0 +1,238 @@
+// One damaged row of a member that is alone costs one row: its value is changed in the files, and everything else goes on.
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
+import { errors } from '../../../../src/api/status.ts';
+import type { Clock } from '../../../../src/base/clock.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { rpc } from '../../../../src/client/index.ts';
+import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
+import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { CorruptRowHandler } from '../../../../src/server/maintenance/corrupt-row-handler.ts';
+import { StoreCorruptError, type RowScan } from '../../../../src/store/backend.ts';
+import { ModelBackend } from '../../../unit/server/mvcc/model-backend.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { sleep } from '../../../support/wait.mjs';
+
+const damaged = 'a key of this request is damaged on disk';
+const places: string[] = [];
+afterEach(() => {
+  for (const dir of places.splice(0)) rmSync(dir, { recursive: true, force: true });
+});
+
+const damageValue = (bytes: Buffer): void => void (bytes[bytes.indexOf('DAMAGE-ME')] = 0x21);
+
+/** A data directory in which the newest value of `bad` is damaged, or what `damage` does to the log; 200 other keys are sound. */
+async function withDamage(damage = damageValue): Promise<string> {
+  const dataDir = join(mkdtempSync(join(tmpdir(), 'tsetcd-damaged-')), 'data');
+  places.push(join(dataDir, '..'));
+  const member = await startMember({ dataDir });
+  for (let i = 0; i < 100; i++) await member.client.put(`a/${String(i).padStart(2, '0')}`, String(i));
+  await member.client.put('bad', 'former');
+  await member.client.put('bad', 'DAMAGE-ME');
+  for (let i = 0; i < 100; i++) await member.client.put(`c/${String(i).padStart(2, '0')}`, String(i));
+  await member.close();
+  const store = join(dataDir, 'member/snap');
+  const file = readdirSync(store, { recursive: true, encoding: 'utf8' }).find(
+    (name) => name.endsWith('.seg') && readFileSync(join(store, name)).includes('DAMAGE-ME'),
+  );
+  const bytes = readFileSync(join(store, file as string));
+  damage(bytes);
+  writeFileSync(join(store, file as string), bytes);
+  return dataDir;
+}
+
+function loseIndex(dataDir: string): void {
+  const snap = join(dataDir, 'member/snap');
+  const index = readdirSync(snap, { recursive: true, encoding: 'utf8' }).filter((name) => /\/index[^/]*$/.test(name));
+  expect(index.length).toBeGreaterThan(1);
+  for (const name of index) rmSync(join(snap, name));
+}
+
+async function alarms(member: EmbeddedMember): Promise<number[]> {
+  const { alarms } = await member.client.call(rpc.Maintenance.alarm, { action: 0, memberID: 0n, alarm: 0 });
+  return alarms.map((a) => a.alarm);
+}
+
+async function corruptRaised(member: EmbeddedMember): Promise<void> {
+  while (!(await alarms(member)).includes(AlarmType.CORRUPT)) await sleep(10);
+}
+
+describe('a damaged row', () => {
+  it('is refused to who asks for it; all others are served, over restarts and compactions', async () => {
+    const dataDir = await withDamage();
+    const fatal: Error[] = [];
+    for (const round of [1, 2]) {
+      const member = await startMember({ dataDir, onFatal: (error) => fatal.push(error) });
+      const { client } = member;
+      expect(await client.getText('a/07')).toBe('7');
+      await expect(client.getText('bad')).rejects.toThrow(damaged);
+      await expect(client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') })).rejects.toThrow(damaged);
+      expect((await client.call(rpc.KV.range, { key: Buffer.from('c'), rangeEnd: Buffer.from('d') })).kvs).toHaveLength(100);
+      await corruptRaised(member);
+      // Raised, and still served: it stands for this row alone.
+      await client.put('a/07', '7');
+      const { header } = await client.call(rpc.KV.range, { key: Buffer.from('a/07') });
+      await client.call(rpc.KV.compact, { revision: header?.revision ?? 0, physical: true });
+      expect(await client.getText('c/99')).toBe('99');
+      await member.close();
+      expect(fatal, `round ${String(round)}`).toEqual([]);
+    }
+  });
+
+  it('is no other matter when the index is lost as well', async () => {
+    const dataDir = await withDamage();
+    loseIndex(dataDir);
+    for (const round of [1, 2]) {
+      const member = await startMember({ dataDir });
+      const { client } = member;
+      expect(await client.getText('c/99')).toBe('99');
+      await expect(client.getText('bad'), `round ${String(round)}`).rejects.toThrow(damaged);
+      expect((await client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('b') })).kvs).toHaveLength(100);
+      await corruptRaised(member);
+      await client.put('a/07', String(round));
+      await member.close();
+    }
+  });
+
+  it('may be many, and beyond recognition, with the index lost', async () => {
+    const dataDir = await withDamage((bytes) => bytes.fill(0, bytes.indexOf('DAMAGE-ME') - 40, bytes.indexOf('c/50')));
+    loseIndex(dataDir);
+    const member = await startMember({ dataDir });
+    const { kvs } = await member.client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') });
+    expect(kvs.length).toBeGreaterThanOrEqual(148);
+    expect(await member.client.getText('a/99')).toBe('99');
+    expect(await member.client.getText('c/51')).toBe('51');
+    await corruptRaised(member);
+    await member.client.put('c/10', 'again');
+    await member.close();
+  });
+
+  it('keeps the member down when it took a part of who its members are', async () => {
+    const dataDir = await withDamage((bytes) => void (bytes[bytes.lastIndexOf('peerURLs')] = 0x21));
+    loseIndex(dataDir);
+    await expect(startMember({ dataDir })).rejects.toThrow(/entries of members, .*--skip-corrupt/);
+  });
+
+  it('fails a txn as a whole: without effect, or with all of it', async () => {
+    const member = await startMember({ dataDir: await withDamage() });
+    const { client } = member;
+    const range = { requestRange: { key: Buffer.from('bad') } };
+    const put = (key: string): object => ({ requestPut: { key: Buffer.from(key), value: Buffer.from('x') } });
+    const compare = { key: Buffer.from('bad'), target: 3, result: 0, value: Buffer.from('x') };
+    await expect(client.call(rpc.KV.txn, { compare: [compare], success: [put('t1')], failure: [put('t1')] })).rejects.toThrow(damaged);
+    await expect(client.call(rpc.KV.txn, { success: [range, put('t1')] })).rejects.toThrow(damaged);
+    expect(await client.getText('t1')).toBeUndefined();
+    await expect(client.call(rpc.KV.txn, { success: [put('t2'), range, put('t3')] })).rejects.toThrow(damaged);
+    expect([await client.getText('t2'), await client.getText('t3')]).toEqual(['x', 'x']);
+    await expect(client.call(rpc.KV.put, { key: Buffer.from('bad'), prevKv: true })).rejects.toThrow(damaged);
+    await expect(client.call(rpc.KV.deleteRange, { key: Buffer.from('bad'), prevKv: true })).rejects.toThrow(damaged);
+    await member.close();
+  });
+
+  it('fails a txn that only reads, and the member goes on', async () => {
+    const fatal: Error[] = [];
+    const member = await startMember({ dataDir: await withDamage(), onFatal: (error) => fatal.push(error) });
+    const { client } = member;
+    const [one, many] = [{ key: Buffer.from('bad') }, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') }];
+    const compare = { ...one, target: 3, result: 0, value: Buffer.from('x') };
+    for (const requestRange of [one, many]) await expect(client.call(rpc.KV.txn, { success: [{ requestRange }] })).rejects.toThrow(damaged);
+    await expect(
+      client.call(rpc.KV.txn, { compare: [compare], success: [{ requestRange: { key: Buffer.from('c/10') } }] }),
+    ).rejects.toThrow(damaged);
+    expect(await client.getText('c/10')).toBe('10');
+    await member.close();
+    expect(fatal).toEqual([]);
+  });
+
+  it('lets nobody join: from the log a new member would make other data', async () => {
+    const member = await startMember({ dataDir: await withDamage() });
+    const { client } = member;
+    await expect(client.getText('bad')).rejects.toThrow(damaged);
+    await corruptRaised(member);
+    // A member that replays the log refuses this write, since the alarm is on.
+    await client.put('bad', 'good');
+    for (const isLearner of [true, false])
+      await expect(client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner })).rejects.toThrow(
+        'restore the data into a new member',
+      );
+    expect(await client.members()).toHaveLength(1);
+    await member.close();
+  });
+
+  it('lets nobody join when nobody has asked for it yet', async () => {
+    const member = await startMember({ dataDir: await withDamage() });
+    await expect(member.client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'] })).rejects.toThrow(
+      'restore the data into a new member',
+    );
+    expect(await member.client.members()).toHaveLength(1);
+    await member.close();
+  });
+
+  it('is healed by a write, or by deleting its key', async () => {
+    const member = await startMember({ dataDir: await withDamage() });
+    const { client } = member;
+    await client.put('bad', 'good');
+    expect(await client.getText('bad')).toBe('good');
+    const { kvs } = await client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') });
+    expect(kvs).toHaveLength(201);
+    expect(kvs.find((kv) => Buffer.from(kv.key).toString() === 'bad')).toMatchObject({ version: 3 });
+    await member.close();
+    const other = await startMember({ dataDir: await withDamage() });
+    await other.client.delete('bad');
+    expect(await other.client.getText('bad')).toBeUndefined();
+    await other.close();
+  });
+});
+
+it('asks nothing of a closed store for the alarm that is still to be raised', () => {
+  const later: (() => void)[] = [];
+  const run = (): void => {
+    for (const fn of later.splice(0)) fn();
+  };
+  const clock = { mono: () => 0, defer: (fn: () => void) => later.push(fn), after: (_ms: number, fn: () => void) => later.push(fn) };
+  const backend = new ModelBackend();
+  let asked = 0;
+  const rows = new CorruptRowHandler({
+    clock: clock as unknown as Clock,
+    log: silentLog,
+    hasPeers: () => false,
+    store: () => ({ repairRow: () => undefined, lostRows: () => [] }),
+    backend: () => {
+      asked++;
+      return backend;
+    },
+  });
+  rows.bind({ memberId: 1n, propose: (_request, _auth, completion) => completion.complete(errors.stopped, undefined) }, nullPeerTransport);
+  rows.met(new StoreCorruptError({ path: 'log', offset: 0, what: 'a bad row' }));
+  run();
+  run();
+  expect([asked > 0, later.length]).toEqual([true, 1]);
+  rows.close();
+  asked = 0;
+  run();
+  expect([asked, later.length]).toEqual([0, 0]);
+});
+
+it('searches no longer than a new member waits, who then checks all rows', () => {
+  const clock = new FakeClock();
+  const backend = new ModelBackend();
+  let read = 0;
+  const row = { value: Buffer.alloc(100_000) };
+  // Each row takes a millisecond.
+  const rows = { next: () => (clock.now++, read++ < 10_000 ? row : undefined), close: () => undefined };
+  backend.scan = () => rows as unknown as RowScan;
+  const search = new CorruptRowHandler({
+    clock,
+    log: silentLog,
+    hasPeers: () => false,
+    store: () => ({ repairRow: () => undefined, lostRows: () => [] }),
+    backend: () => backend,
+  });
+  let done = 0;
+  search.inspect(() => done++);
+  while (clock.step());
+  expect([done, Math.round(read / 100)]).toEqual([1, 30]);
+});

@@ -1,0 +1,74 @@
+// A socket that is read at intervals, over TCP and TLS: everything arrives, in order, and in few pieces.
+import { readFileSync } from 'node:fs';
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { connect as connectTls, createServer as createTlsServer, type ConnectionOptions } from 'node:tls';
+import { afterEach, describe, expect, it } from 'vitest';
+import { SocketReadBatcher } from '../../../src/wire/socket-read-batcher.ts';
+import { Authority } from '../../support/certificates.ts';
+import { scratch } from '../../support/member.ts';
+import { nextTurn } from '../../support/wait.mjs';
+
+const ends: (() => unknown)[] = [];
+afterEach(() => {
+  for (const end of ends.splice(0).reverse()) end();
+});
+
+describe.each(['TCP', 'TLS'])('over %s', (kind) => {
+  /** Reads everything that a server sends until it closes the connection. */
+  async function read(pauseMsMax: number, send: (socket: Socket) => Promise<void>): Promise<Buffer[]> {
+    const serve = (socket: Socket): void => void send(socket).then(() => socket.end());
+    let server: Server;
+    const tls: ConnectionOptions = {};
+    if (kind === 'TCP') server = createServer(serve);
+    else {
+      const folder = scratch();
+      ends.push(() => folder.remove());
+      const authority = new Authority(`${folder.dir}/ca`);
+      const { cert, key } = authority.issue('m', { san: 'IP:127.0.0.1' });
+      tls.ca = readFileSync(authority.ca);
+      server = createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, serve);
+    }
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    ends.push(() => server.close());
+    const reads = new SocketReadBatcher(pauseMsMax);
+    const to = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, onread: reads.onread };
+    const socket = kind === 'TCP' ? connect(to) : connectTls({ ...to, ...tls });
+    ends.push(() => socket.destroy());
+    // What arrives before `begin` is kept.
+    if (kind === 'TLS') await new Promise((resolve) => socket.once('secureConnect', resolve));
+    const pieces: Buffer[] = [];
+    reads.begin(socket, (bytes) => pieces.push(bytes));
+    await new Promise<void>((resolve, reject) => {
+      socket.on('end', resolve);
+      socket.on('error', reject);
+    });
+    return pieces;
+  }
+
+  it('takes many small messages together', async () => {
+    const messages = Array.from({ length: 200 }, (_, i) => `message ${i};`);
+    const pieces = await read(250, async (socket) => {
+      for (const message of messages) {
+        socket.write(message);
+        await nextTurn();
+      }
+    });
+    expect(Buffer.concat(pieces).toString()).toBe(messages.join(''));
+    expect(pieces.length).toBeLessThan(messages.length / 4);
+  });
+
+  it('loses nothing that comes in one turn with the end', async () => {
+    const messages = Array.from({ length: 5000 }, (_, i) => `message ${i};`);
+    const pieces = await read(5, (socket) => {
+      for (const message of messages) socket.write(message);
+      return Promise.resolve();
+    });
+    expect(Buffer.concat(pieces).toString()).toBe(messages.join(''));
+  });
+
+  it('makes no long pauses while much arrives', async () => {
+    const much = Buffer.alloc(16 * 1024 * 1024, 'much ');
+    const pieces = await read(60_000, (socket) => new Promise((resolve) => socket.write(much, () => resolve())));
+    expect(Buffer.concat(pieces).equals(much)).toBe(true);
+  });
+});

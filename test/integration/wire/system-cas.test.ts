@@ -1,0 +1,40 @@
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { loadSystemCAs } from '../../../src/wire/system-cas.ts';
+import { scratch } from '../../support/member.ts';
+
+const place = scratch();
+const block = (text: string): string => `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----`;
+function file(name: string, text: string): string {
+  const path = join(place.dir, name);
+  writeFileSync(path, text);
+  return path;
+}
+
+it('the machine’s authorities are those that Go programs find', () => {
+  const one = file('one.pem', `# a comment\n${block('one')}\n${block('two')}\n`);
+  const extra = file('extra.pem', block('extra'));
+  const [dir, other] = [join(place.dir, 'dir'), join(place.dir, 'other')];
+  for (const d of [dir, other]) mkdirSync(d);
+  writeFileSync(join(dir, 'a.crt'), block('two'));
+  writeFileSync(join(dir, 'b'), block('three'));
+  writeFileSync(join(other, 'c'), block('four'));
+  mkdirSync(join(dir, 'no-file'));
+  const of = (env: Record<string, string>): string | undefined => loadSystemCAs(env);
+  const both = `${block('one')}\n${block('two')}`;
+  expect(of({ SSL_CERT_FILE: one })).toBe(both);
+  expect(of({ SSL_CERT_FILE: one, SSL_CERT_DIR: `${dir}:/nowhere:${other}` })).toBe(`${both}\n${block('three')}\n${block('four')}`);
+  expect(of({ SSL_CERT_FILE: one, NODE_EXTRA_CA_CERTS: extra })).toBe(`${both}\n${block('extra')}`);
+  // Node's own are used, which have the extra ones by themselves.
+  expect(of({ SSL_CERT_FILE: '/nowhere', NODE_EXTRA_CA_CERTS: extra })).toBeUndefined();
+  const bundle = '/etc/ssl/certs/ca-certificates.crt';
+  let installed: string | undefined;
+  try {
+    installed = readFileSync(bundle, 'latin1');
+  } catch {
+    return;
+  }
+  const first = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/.exec(installed)?.[0] ?? '';
+  expect(of({})).toContain(first);
+});

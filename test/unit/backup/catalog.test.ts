@@ -1,0 +1,497 @@
+// What a place is known to have, which backup is meant, and what is cleared there.
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { BackupError } from '../../../src/backup/backup-error.ts';
+import {
+  type BackupCatalog,
+  backupDataFileName,
+  type Manifest,
+  manifestFileName,
+  encodeManifest,
+  readManifestByName,
+  newBackupId,
+  parseManifest,
+  parseBackupFileName,
+  readBackupCatalog,
+  removeBackup,
+} from '../../../src/backup/catalog.ts';
+import type { BackupStorage, StorageFileInfo } from '../../../src/backup/storage/storage.ts';
+import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from '../../../src/backup/run-heartbeat.ts';
+import { choose, lastBefore, olderButFurther } from '../../support/restore-plans.ts';
+
+const stems = ['etcd-20260102T030405Z-0000000a', 'etcd-20260102T040405Z-0000000b', 'etcd-20260103T030405Z-0000000c'] as const;
+const [a, b, c] = stems;
+const entry = (stem: string, more: Partial<Manifest> = {}): Omit<Manifest, 'format' | 'timeMs'> => ({
+  name: backupDataFileName(stem),
+  time: `${stem.slice(5, 9)}-${stem.slice(9, 11)}-${stem.slice(11, 13)}T${stem.slice(14, 16)}:00:00.000Z`,
+  clusterId: 'c1',
+  memberId: 'm1',
+  host: 'here',
+  revision: 7,
+  version: '3.7.0',
+  bytes: 100,
+  sha256: 'ab',
+  ...more,
+});
+
+/** A place that is a list of files, and keeps account of what is removed. */
+class Listed {
+  readonly files = new Map<string, { readonly stored: StorageFileInfo; readonly text: Uint8Array }>();
+  readonly removed: string[] = [];
+  written = 0;
+  broken = false;
+  readonly place = {
+    name: 'the place',
+    list: async () => [...this.files.values()].map((f) => f.stored),
+    read: async (name: string) => this.files.get(name)?.text,
+    stat: async (name: string) => this.files.get(name)?.stored,
+    remove: async (name: string) => {
+      this.files.delete(name);
+      this.removed.push(name);
+    },
+    write: async (name: string, bytes: Uint8Array) => {
+      this.written++;
+      if (this.broken) throw new Error('no');
+      this.add(name, bytes, 1);
+    },
+  } as unknown as BackupStorage;
+
+  add(name: string, text: Uint8Array | string | number, changedMs = 0): this {
+    const bytes = typeof text === 'number' ? text : text.length;
+    this.files.set(name, { stored: { name, bytes, changedMs }, text: typeof text === 'number' ? Buffer.alloc(0) : Buffer.from(text) });
+    return this;
+  }
+}
+
+it('a backup is named after its time, and its files after it', () => {
+  const stem = newBackupId(Date.UTC(2026, 0, 2, 3, 4, 5, 678));
+  expect(stem).toMatch(/^etcd-20260102T030405Z-[0-9a-f]{8}$/);
+  expect(newBackupId(0)).not.toBe(newBackupId(0));
+  expect([`${a}.db`, `${a}.json`, `${a}.run`, `${a}.db.part`].map((name) => parseBackupFileName(name)?.kind)).toEqual(['db', 'json', 'run', 'db.part']);
+  expect(parseBackupFileName(manifestFileName(a))?.stem).toBe(a);
+  for (const other of [`x${a}.db`, `${a}.db.part.part`, `${a}.txt`, `${a}.dbx`, `${a}0.db`, a])
+    expect(parseBackupFileName(other), other).toBeUndefined();
+});
+
+describe('an entry', () => {
+  const parsed = (more: object): unknown => {
+    try {
+      return parseManifest(manifestFileName(a), Buffer.from(JSON.stringify({ format: 1, ...entry(a), ...more })));
+    } catch (error) {
+      return (error as Error).message;
+    }
+  };
+  const none = `${a}.json is no entry of a catalogue`;
+
+  it('is read as it was written', () => {
+    const whole = { format: 1, timeMs: Date.UTC(2026, 0, 2, 3), ...entry(a) };
+    expect(parseManifest(manifestFileName(a), encodeManifest(entry(a)))).toEqual(whole);
+    expect(parsed({ keyId: 'k', more: 1 })).toEqual({ ...whole, keyId: 'k', more: 1 });
+  });
+
+  it('shows that it was altered', () => {
+    const text = Buffer.from(encodeManifest(entry(a))).toString('utf8');
+    expect(parseManifest(manifestFileName(a), Buffer.from(text.replace('"revision": 7', '"revision": 5')))).toMatchObject({
+      revision: 5,
+      isAltered: true,
+    });
+    // Another program may lay it out otherwise.
+    expect(parseManifest(manifestFileName(a), Buffer.from(JSON.stringify(JSON.parse(text))))).not.toHaveProperty('isAltered');
+  });
+
+  it('of a newer version is not understood', () => {
+    expect(parsed({ format: 3 })).toBe(`${a}.json was written by a newer version; use a newer tsetcd`);
+  });
+
+  it.each([
+    { format: 0 },
+    { format: '2' },
+    { name: 1 },
+    { name: `${b}.db` },
+    { time: 'soon' },
+    { time: 5 },
+    { clusterId: null },
+    { memberId: 2 },
+    { host: 3 },
+    { version: 3.7 },
+    { sha256: 0 },
+    { bytes: 0.5 },
+    { revision: '7' },
+    { keyId: 1 },
+  ])('with %j is none', (wrong) => {
+    expect(parsed(wrong)).toBe(none);
+  });
+
+  it('is no other text', () => {
+    for (const text of ['', 'null', '1', '{']) expect(() => parseManifest(manifestFileName(a), Buffer.from(text)), text).toThrow(none);
+  });
+});
+
+it('a place lists what is whole, the newest first, and says what is not', async () => {
+  const held = new Listed();
+  for (const stem of [a, c, b]) held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
+  held.add('etcd-notes.json', '{').add(`${a}.json.part`, '{');
+  expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual([c, b, a].map(backupDataFileName));
+  held.add(backupDataFileName(a), 99).add(manifestFileName(b), '{');
+  held.files.delete(backupDataFileName(c));
+  const { entries, problems } = await readBackupCatalog(held.place);
+  expect(entries).toEqual([]);
+  expect([...problems].sort()).toEqual([
+    `${a}.db is 99 bytes long instead of 100`,
+    `${b}.json is no entry of a catalogue`,
+    `${c}.db is missing`,
+  ]);
+  // Removed since the files were listed.
+  const files = await held.place.list();
+  held.files.clear();
+  expect(await readBackupCatalog(held.place, files)).toEqual({ entries: [], problems: [] });
+});
+
+it('a backup is left out with the damaged whole one that it needs', async () => {
+  const held = new Listed();
+  held.add(manifestFileName(a), encodeManifest(entry(a))).add(backupDataFileName(a), 100);
+  held.add(manifestFileName(b), encodeManifest(entry(b))).add(backupDataFileName(b), 99);
+  held.add(manifestFileName(c), encodeManifest(entry(c, { since: backupDataFileName(b) }))).add(backupDataFileName(c), 100);
+  const { entries, problems, incomplete } = await readBackupCatalog(held.place);
+  expect([entries, incomplete].map((of) => of?.map((e) => e.name))).toEqual([[backupDataFileName(a)], [backupDataFileName(c)]]);
+  expect(problems).toEqual([`${b}.db is 99 bytes long instead of 100`, `${c}.db needs ${b}.db, which is 99 bytes long instead of 100`]);
+  // Of many, only the newest is named.
+  const d = 'etcd-20260104T030405Z-0000000d';
+  held.add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) }))).add(backupDataFileName(d), 100);
+  expect((await readBackupCatalog(held.place)).problems[1]).toMatch(`${d}.db and 1 before it need ${b}.db, which is 99 bytes long`);
+  for (const name of [manifestFileName(d), backupDataFileName(d)]) held.files.delete(name);
+  // The whole one may lie there without its entry.
+  held.files.delete(manifestFileName(b));
+  expect((await readBackupCatalog(held.place)).entries).toHaveLength(2);
+  const slow = { name: backupDataFileName(b), bytes: 100, changedMs: 0, fault: 'it was archived' };
+  held.files.set(backupDataFileName(b), { stored: slow, text: Buffer.alloc(0) });
+  expect((await readBackupCatalog(held.place)).problems).toContain(`${c}.db needs ${b}.db, which cannot be read: it was archived`);
+});
+
+it('an entry that cannot be read costs no other backup', async () => {
+  const held = new Listed();
+  for (const stem of stems) held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
+  const refusals: Record<string, Error> = {
+    [manifestFileName(a)]: new BackupError(`s3://b, ${manifestFileName(a)}: InvalidObjectState`),
+    [manifestFileName(b)]: Object.assign(new Error('EIO: i/o error, read'), { code: 'EIO', syscall: 'read' }),
+  };
+  const read = async (name: string): Promise<Uint8Array | undefined> => {
+    if (refusals[name] !== undefined) throw refusals[name];
+    return held.place.read(name);
+  };
+  const place = { ...held.place, read } as BackupStorage;
+  const { entries, problems } = await readBackupCatalog(place);
+  expect(entries.map((e) => e.name)).toEqual([backupDataFileName(c)]);
+  expect([...problems].sort()).toEqual([`${manifestFileName(b)} cannot be read: EIO: i/o error, read`, `s3://b, ${manifestFileName(a)}: InvalidObjectState`]);
+  for (const name of [backupDataFileName(c), manifestFileName(c), c, `/mnt/backups/${backupDataFileName(c)}`]) expect((await readManifestByName(place, name)).name).toBe(backupDataFileName(c));
+  await expect(readManifestByName(place, backupDataFileName(a))).rejects.toThrow('InvalidObjectState');
+  // A mistake of the program is no problem of the place.
+  refusals[manifestFileName(a)] = new TypeError('no');
+  await expect(readBackupCatalog(place)).rejects.toThrow(TypeError);
+});
+
+it('a backup without its entry is named, unless somebody is making it', async () => {
+  const held = new Listed().add(backupDataFileName(a), 100).add(backupDataFileName(b), 100).add(`${b}.run`, 1);
+  const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` makes it anew`;
+  expect(await readBackupCatalog(held.place)).toEqual({ entries: [], problems: [why] });
+  await expect(readManifestByName(held.place, backupDataFileName(a))).rejects.toThrow('has no entry in the place; `backup relist` makes it anew');
+  await expect(readManifestByName(held.place, backupDataFileName(c))).rejects.toThrow('no backup');
+  await expect(readManifestByName(held.place, 'notes')).rejects.toThrow('no backup notes in the place; `backup list` shows what is there');
+});
+
+it('a place of many backups lists all of them', async () => {
+  const held = new Listed();
+  const many = Array.from({ length: 33 }, (_, i) => `etcd-20260102T030405Z-000000${(i + 16).toString(16)}`);
+  for (const stem of many) held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
+  expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual(many.reverse().map(backupDataFileName));
+});
+
+describe('the one that is meant', () => {
+  const of = (...all: Omit<Manifest, 'format' | 'timeMs'>[]): BackupCatalog => ({
+    entries: all.map((e) => ({ ...e, format: 1, timeMs: Date.parse(e.time) })),
+    problems: [],
+  });
+  const wanted = { atMs: undefined, nowMs: Infinity, clusterId: '' };
+
+  it('is said to be missing in so many words', () => {
+    const all = of(entry(c), entry(a));
+    expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(/^no backup of the cluster c2 in x$/);
+    expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(
+      /^no backup in x is as old as that: the oldest is of 2026-01-02T03:00:00.000Z$/,
+    );
+  });
+
+  it('is the newest by its time, unless one that goes further contains it', () => {
+    const [latest, middle, further] = [
+      entry(c, { sha256: 'c'.repeat(64) }),
+      entry(b, { sha256: 'b'.repeat(64), revision: 8, contains: 'c'.repeat(16) }),
+      entry(a, { sha256: 'a'.repeat(64), revision: 9, contains: 'b'.repeat(16) }),
+    ];
+    expect(choose(of(latest, middle, further), 'x', wanted).name).toBe(backupDataFileName(a));
+    expect(choose(of(latest, middle, further), 'x', { ...wanted, atMs: Date.parse(latest.time) }).name).toBe(backupDataFileName(c));
+    // An older state that was restored went on, and the backup made of it is the newest.
+    expect(choose(of({ ...latest, contains: 'b'.repeat(16) }, { ...middle, contains: '' }, further), 'x', wanted).name).toBe(backupDataFileName(c));
+  });
+
+  it('is the one that contains the latest, also when it has no more than other users', () => {
+    const latest = entry(c, { sha256: 'c'.repeat(64) });
+    const users = entry(b, { sha256: 'b'.repeat(64), contains: 'c'.repeat(16) });
+    const more = entry(a, { sha256: 'a'.repeat(64), contains: `${'b'.repeat(16)},${'c'.repeat(16)}` });
+    expect(choose(of(latest, users), 'x', wanted).name).toBe(backupDataFileName(b));
+    expect(choose(of(latest, users, more), 'x', wanted).name).toBe(backupDataFileName(a));
+    // The same bytes, as of a cluster that is out of space: each seems to contain the other.
+    const same = { sha256: 'd'.repeat(64), contains: 'd'.repeat(16) };
+    expect(choose(of(entry(c, same), entry(b, same)), 'x', wanted).name).toBe(backupDataFileName(c));
+  });
+
+  it('is of the cluster that took the place of a lost one, though a clock once gave a backup of that one a later time', () => {
+    const latest = entry(c, { sha256: 'c'.repeat(64), history: 'lost' });
+    const lost = entry(a, { sha256: 'a'.repeat(64), history: 'lost', revision: 9, contains: 'c'.repeat(16) });
+    const now = entry(b, { sha256: 'b'.repeat(64), history: 'now', revision: 3 });
+    expect(choose(of(latest, now, lost), 'x', wanted).name).toBe(backupDataFileName(b));
+    // It was restored from a backup that had the one with the wrong time.
+    expect(choose(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(backupDataFileName(b));
+  });
+
+  it('has no time that has not come yet, when one of the same history goes further', () => {
+    // As early versions listed them, which left no proof.
+    const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
+    const [ahead, now] = [entry(c, { sha256: 'c'.repeat(64) }), entry(b, { sha256: 'b'.repeat(64), revision: 8, trace })];
+    const nowMs = Date.parse(now.time);
+    expect(choose(of(ahead, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(b));
+    expect(choose(of(ahead, now), 'x', wanted).name).toBe(backupDataFileName(c));
+    // Here the clock of this machine may be the wrong one.
+    expect(choose(of({ ...ahead, revision: 8 }, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
+    const { trace: _trace, ...early } = now;
+    expect(choose(of(ahead, early), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
+    expect(choose(of(ahead, { ...now, history: 'other' }), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
+    expect(choose(of(ahead, { ...now, corrupt: true }), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
+    expect(choose(of(ahead, now), 'x', { ...wanted, nowMs: 0 }).name).toBe(backupDataFileName(c));
+  });
+
+  it('is asked for by the newest of each cluster, whatever a clock said of another one', () => {
+    const [latest, further] = [entry(c, { sha256: 'c'.repeat(64) }), entry(a, { sha256: 'a'.repeat(64), contains: 'c'.repeat(16) })];
+    const all = of(latest, entry(b, { sha256: 'b'.repeat(64), clusterId: 'c2' }), further);
+    const answer = (atMs?: number): string => {
+      try {
+        return choose(all, 'x', { ...wanted, atMs }).name;
+      } catch (error) {
+        return String(error);
+      }
+    };
+    const of1 = `--cluster-id=c1 \\(${backupDataFileName(a)} by here\\)`;
+    expect(answer()).toMatch(new RegExp(`choose one: --cluster-id=c2 \\(${backupDataFileName(b)} by here\\) or ${of1}$`));
+    // The second cluster has no backup yet.
+    expect(answer(Date.parse(further.time))).toMatch(new RegExp(`choose one that had a backup at that time: ${of1}$`));
+    expect(answer(0)).toMatch(/the oldest is of/);
+  });
+
+  it('is not asked for because a corrupt member was backed up in turn with the others', () => {
+    const entries = [0, 1, 2, 3, 4, 5, 6, 7].map((i) =>
+      entry(`etcd-20260102T${23 - i}0000Z-0000000${i}`, {
+        sha256: `${i}`.repeat(64),
+        history: i % 2 === 0 ? 'sound' : 'other',
+        ...(i % 2 === 0 ? {} : { corrupt: true }),
+      }),
+    );
+    expect(choose(of(...entries), 'x', wanted).history).toBe('sound');
+    expect(choose(of(...entries.slice(1)), 'x', wanted).corrupt).toBe(true);
+  });
+
+  it('is not guessed where two clusters with one id take turns', () => {
+    const turns = (histories: string): BackupCatalog =>
+      of(
+        ...[...histories].map((history, i) => {
+          const hour = String(23 - i).padStart(2, '0');
+          return entry(`etcd-20260102T${hour}0000Z-0000000${i}`, { history, host: `host-${history}`, sha256: `${i}`.repeat(64) });
+        }),
+      );
+    expect(() => choose(turns('xyxyxy'), 'x', wanted)).toThrow(
+      /^x has backups of several clusters with the id c1; give --backup; .* by host-x, etcd-20260102T22.* by host-y$/,
+    );
+    expect(choose(turns('xxxyyy'), 'x', wanted).history).toBe('x');
+    // One backup of the lost cluster has a wrong time.
+    expect(choose(turns('xxyxyy'), 'x', wanted).history).toBe('x');
+  });
+
+  it('may have less than an older one, only of the same cluster, and only when that has more', () => {
+    const further = (...more: Partial<Manifest>[]): string | undefined => {
+      const all = of(entry(c), ...more.map((m, i) => entry([b, a][i] ?? '', m)));
+      return olderButFurther(all, all.entries[0] as Manifest)?.name;
+    };
+    expect(further({ revision: 8 }, { revision: 9 })).toBe(backupDataFileName(a));
+    expect(further({ revision: 9 }, { revision: 8 })).toBe(backupDataFileName(b));
+    expect(further({ revision: 7 }, { revision: 9, clusterId: 'c2' })).toBeUndefined();
+    expect(further({ revision: 9, time: entry(c).time })).toBeUndefined();
+    // A cluster that was lost long ago must not hide what this one had.
+    expect(further({ revision: 8 }, { revision: 9, history: 'lost' })).toBe(backupDataFileName(b));
+  });
+});
+
+it('a backup is taken out of the catalogue before it goes away', async () => {
+  const held = new Listed();
+  await removeBackup(held.place, { ...entry(a), format: 1, timeMs: 0 });
+  expect(held.removed).toEqual([manifestFileName(a), backupDataFileName(a), `${a}.run`]);
+});
+
+it('the last backup of a lost cluster is known beside those of the one that took its place', () => {
+  const all = (...entries: Partial<Manifest>[]): BackupCatalog => ({
+    entries: entries.map((more, i) => ({ ...entry(stems[2 - i] ?? ''), format: 1, timeMs: 10 - i, ...more })),
+    problems: [],
+  });
+  const before = (catalogue: BackupCatalog): string | undefined => lastBefore(catalogue, catalogue.entries[0] as Manifest)?.entry.name;
+  expect(before(all({ history: 'x' }, { history: 'x' }, { history: 'y' }))).toBe(backupDataFileName(a));
+  expect(before(all({ history: 'x' }, { history: 'x' }))).toBeUndefined();
+  expect(before(all({ history: 'x' }, { history: 'y', clusterId: 'c2' }))).toBeUndefined();
+  // A clock was wrong: the earlier one contains the later one.
+  const [later, further] = [
+    { history: 'y', sha256: 'b'.repeat(64) },
+    { history: 'y', sha256: 'a'.repeat(64), contains: 'b'.repeat(16) },
+  ];
+  expect(before(all({ history: 'x' }, later, further))).toBe(backupDataFileName(a));
+  // Named twice by machines that began at the same moment.
+  const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
+  expect(before(all({ history: 'x', trace, contains: 'ab' }, { history: 'y', trace }))).toBeUndefined();
+  expect(before(all({ history: 'x', trace: { ...trace, index: 5 } }, { history: 'y', trace }))).toBe(backupDataFileName(b));
+  const forced = { history: 'x', trace: { ...trace, term: 3 } };
+  expect(before(all(forced, { history: 'y', trace: trace }))).toBe(backupDataFileName(b));
+});
+
+it('a backup that may not be removed stays as it was', async () => {
+  const held = new Listed().add(backupDataFileName(a), 1).add(manifestFileName(a), 1);
+  const remove = async (name: string): Promise<void> => {
+    if (name === manifestFileName(a)) throw new BackupError('AccessDenied');
+    await held.place.remove(name);
+  };
+  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow('AccessDenied');
+  expect([...held.files.keys()]).toEqual([backupDataFileName(a), manifestFileName(a)]);
+});
+
+it('a backup whose removal was cut off is cleared later', async () => {
+  const held = new Listed().add(backupDataFileName(a), 1).add(manifestFileName(a), 1).add(backupDataFileName(b), 1);
+  const remove = async (name: string): Promise<void> => {
+    if (name === backupDataFileName(a)) throw new BackupError('killed');
+    await held.place.remove(name);
+  };
+  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow('killed');
+  expect((await readBackupCatalog(held.place)).problems).toEqual([expect.stringContaining(backupDataFileName(b))]);
+  expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toHaveLength(1);
+  expect([...held.files.keys()]).toEqual([backupDataFileName(b)]);
+});
+
+describe('what is cleared', () => {
+  it('is what no catalogue has and shows no life', async () => {
+    const held = new Listed()
+      .add(`${a}.run`, 1, 100)
+      .add(`${a}.db.part`, 1, 200)
+      .add(`${b}.json`, 1, 100)
+      .add(`${b}.db`, 1, 100)
+      .add(`${b}.run`, 1, 100)
+      .add(`${c}.run`, 1, 201)
+      .add(`${c}.db`, 1, 100)
+      .add('etcd-notes', 1, 0);
+    const at = async (nowMs: number): Promise<unknown> => [
+      await cleanUpKilledBackupRuns(held.place, await held.place.list(), nowMs, 1000),
+      held.removed.splice(0),
+    ];
+    expect(await at(1100)).toEqual([[], []]);
+    // One unfinished backup; the other one is listed, and only its sign of life was left.
+    expect(await at(1201)).toEqual([[backupDataFileName(a)], [`${a}.db.part`, `${a}.run`, `${b}.run`]]);
+    expect(await at(1202)).toEqual([[backupDataFileName(c)], [`${c}.db`, `${c}.run`]]);
+    expect([...held.files.keys()]).toEqual([`${b}.json`, `${b}.db`, 'etcd-notes']);
+    held.add(`${a}.run`, 1, 0);
+    expect(await at(5000)).toEqual([[], [`${a}.run`]]);
+  });
+
+  it('is what a killed run had begun to write', async () => {
+    const line = 'etcd-0a1b2c3d';
+    const left = [`${a}.json.0a1b2c3d.part`, `${a}.5-7.changes.0a1b2c3d.part`, `${line}.line.0a1b2c3d.part`];
+    const held = new Listed();
+    for (const name of [...left, `${a}.5-7.changes`, `${line}.line`, 'etcd-notes.part']) held.add(name, 1, 0);
+    for (const nowMs of [1000, 1001]) expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), nowMs, 1000)).toEqual([]);
+    expect(held.removed.sort()).toEqual(left.sort());
+  });
+
+  it('is no backup that somebody copied there without its entry, or is copying', async () => {
+    const held = new Listed()
+      .add(backupDataFileName(a), 1, 0)
+      .add(`${backupDataFileName(b)}.part`, 1, 0)
+      .add(`${c}.json.part`, 1, 0);
+    expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toEqual([]);
+    expect(held.removed.splice(0)).toEqual([`${c}.json.part`]);
+    // The sign was copied while the backup was being made, and the backup on another day.
+    held.add(`${a}.run`, 1, 0).add(backupDataFileName(a), 1, 1001);
+    expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toEqual([]);
+    expect(held.removed).toEqual([`${a}.run`]);
+  });
+
+  it('may be more than this run has the right to remove', async () => {
+    const held = new Listed();
+    for (let i = 10; i < 60; i++) held.add(`${a.slice(0, -2)}${i}.run`, 1, 0);
+    const told: string[] = [];
+    let asked = 0;
+    const remove = async (): Promise<never> => {
+      asked++;
+      throw new BackupError('AccessDenied');
+    };
+    const clear = async (): Promise<unknown> =>
+      cleanUpKilledBackupRuns({ ...held.place, remove } as BackupStorage, await held.place.list(), 5000, 1000, (line) => told.push(line));
+    // Signs of life alone do no harm.
+    expect([await clear(), told, asked]).toEqual([[], [], 3]);
+    held.add(`${b}.run`, 1, 0).add(backupDataFileName(b), 1, 0);
+    expect([await clear(), told]).toEqual([[], ['what 1 unfinished backup had left could not be removed: AccessDenied']]);
+  });
+});
+
+describe('the sign of life of a backup', () => {
+  afterEach(() => void vi.useRealTimers());
+  const begun = async (held: Listed): Promise<BackupRunHeartbeat> => {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date', 'performance'], now: 1_000_000 });
+    const hold = new BackupRunHeartbeat(held.place, a, 10_000);
+    expect(await hold.begin()).toBe(1);
+    return hold;
+  };
+
+  it('is written ten times in the time after which it counts as dead, and removed at the end', async () => {
+    const held = new Listed();
+    const hold = await begun(held);
+    expect(Buffer.from(held.files.get(`${a}.run`)?.text ?? '').toString()).toBe(`${process.pid}\n`);
+    await vi.advanceTimersByTimeAsync(100_000);
+    expect(held.written).toBe(101);
+    hold.check();
+    await hold.end();
+    expect(held.removed).toEqual([`${a}.run`]);
+    await vi.advanceTimersByTimeAsync(100_000);
+    expect(held.written).toBe(101);
+  });
+
+  it('may fail for half of that time', async () => {
+    const held = new Listed();
+    const hold = await begun(held);
+    held.broken = true;
+    await vi.advanceTimersByTimeAsync(5000);
+    expect(held.written).toBe(6);
+    hold.check();
+    await vi.advanceTimersByTimeAsync(600);
+    const why = 'the place could not be written to for 6 s, and others may have cleared parts of the backup';
+    expect(() => hold.check()).toThrow(why);
+    held.broken = false;
+    await vi.advanceTimersByTimeAsync(20_000);
+    expect(() => hold.check()).toThrow(why);
+    await hold.end();
+  });
+
+  it('tells when the machine slept', async () => {
+    const hold = await begun(new Listed());
+    vi.setSystemTime(1_005_000);
+    hold.check();
+    vi.setSystemTime(1_005_001);
+    expect(() => hold.check()).toThrow('for 5 s');
+    await hold.end();
+  });
+
+  it('has to be seen there', async () => {
+    const held = new Listed();
+    const blind = { ...held.place, stat: async () => undefined } as BackupStorage;
+    await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow('the place does not show a file that was just written');
+  });
+});

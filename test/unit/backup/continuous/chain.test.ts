@@ -1,0 +1,194 @@
+// Which pieces lead from a base to a moment, and which may go.
+import { expect, it } from 'vitest';
+import * as backups from '../../../../src/backup/backups.ts';
+import { describeOrphanedChains } from '../../../../src/backup/continuous/verify-chains.ts';
+import { planChainRetention } from '../../../../src/backup/retention/chain-retention.ts';
+import { findChainsMissingManifest, groupSegmentsByChain, contiguousSegmentsAfter } from '../../../../src/backup/continuous/chain.ts';
+import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
+import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import { backupDataFileName, type Manifest, manifestFileName, encodeManifest, newBackupId } from '../../../../src/backup/catalog.ts';
+import type { StorageFileInfo } from '../../../../src/backup/storage/storage.ts';
+import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
+import { MemoryPlace } from '../../../support/backup-place.ts';
+import { random } from '../../../support/random.ts';
+
+const day = 86_400_000;
+const now = Date.UTC(2026, 5, 1);
+const line = '0a1b2c3d';
+const file = (from: number, to: number, timeMs = now, of = line): StorageFileInfo => ({
+  name: formatSegmentName({ line: of, from, to, timeMs }),
+  bytes: 1,
+  changedMs: 0,
+});
+const spans = (files: readonly StorageFileInfo[], after: number): string =>
+  contiguousSegmentsAfter(groupSegmentsByChain(files).get(line) ?? [], after)
+    .map(({ from, to }) => `${from}-${to}`)
+    .join(' ');
+
+it('leads on without a gap, over the pieces of two machines', () => {
+  expect(spans([file(11, 20), file(1, 10), file(31, 40)], 4)).toBe('1-10 11-20');
+  expect(spans([file(1, 10), file(11, 20)], 20)).toBe('');
+  expect(spans([file(1, 10), file(8, 15), file(11, 20), file(16, 17), file(16, 30), file(21, 25)], 3)).toBe('1-10 11-20 16-30');
+  expect(spans([file(5, 10)], 3)).toBe('');
+});
+
+it('goes as far as any way through the pieces', () => {
+  const next = random(1);
+  for (let round = 0; round < 300; round++) {
+    const files = Array.from({ length: 12 }, () => {
+      const from = 1 + Math.floor(next() * 40);
+      return file(from, from + Math.floor(next() * 8));
+    });
+    const after = Math.floor(next() * 20);
+    const has = new Set(
+      groupSegmentsByChain(files)
+        .get(line)
+        ?.flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, i) => from + i)),
+    );
+    let end = after;
+    while (has.has(end + 1)) end++;
+    const way = contiguousSegmentsAfter(groupSegmentsByChain(files).get(line) ?? [], after);
+    expect(way.at(-1)?.to ?? after).toBe(end);
+    for (const [i, piece] of way.entries()) expect(piece.from).toBeLessThanOrEqual((way[i - 1]?.to ?? after) + 1);
+  }
+});
+
+const base = (name: string, revision: number, timeMs: number, of = line): Manifest =>
+  ({ name, revision, timeMs, line: of, clusterId: 'c' }) as unknown as Manifest;
+
+it('keeps every moment for as long as the part of --keep that reaches least far says', () => {
+  const days = Array.from({ length: 10 }, (_, i) => i);
+  const entries = days.map((i) => base(`day ${i}`, i * 10, now - (9 - i) * day));
+  const files = days.map((i) => file(i * 10 + 1, i * 10 + 10, now - (9 - i) * day + day / 2));
+  const needs = planChainRetention(entries, files, [
+    { unit: 'd', count: 3 },
+    { unit: 'w', count: 4 },
+  ]);
+  expect([...needs.bases]).toEqual(['day 6', 'day 7', 'day 8', 'day 9']);
+  expect(needs.gone.map((piece) => piece.to)).toEqual([10, 20, 30, 40, 50, 60]);
+});
+
+it('keeps the newest state of every line, whatever the clocks say', () => {
+  const other = '11111111';
+  const entries = [base('lost', 5, now - 900 * day), base('old', 7, now - 800 * day, other), base('new', 90, now + 500 * day, other)];
+  const files = [file(6, 30, now - 900 * day), file(8, 95, now, other), file(96, 99, now - 700 * day, other), file(3, 9, now, '22222222')];
+  const needs = planChainRetention(entries, files, [{ unit: 'h', count: 1 }]);
+  expect([...needs.bases]).toEqual(expect.arrayContaining(['lost', 'new']));
+  // The first piece of the second line also has what follows the base.
+  expect(needs.gone).toEqual([]);
+});
+
+it('lets no moment go because a clock was years ahead for a day', () => {
+  const days = Array.from({ length: 5 }, (_, i) => i);
+  const entries = [...days.map((i) => base(`day ${i}`, i * 10, now + i * day)), base('ahead', 55, now + 1000 * day)];
+  const files = [...days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2)), file(51, 60, now + 1000 * day)];
+  expect(planChainRetention(entries, files, [{ unit: 'd', count: 7 }]).gone).toEqual([]);
+  expect([...planChainRetention(entries, files, [{ unit: 'd', count: 2 }]).bases]).toEqual(['day 2', 'day 3', 'day 4', 'ahead']);
+});
+
+it('lets no moment go because the clock was behind for one backup, or ahead for some days', () => {
+  const days = Array.from({ length: 8 }, (_, i) => i);
+  const files = days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2));
+  const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * day));
+  const keep = [{ unit: 'd', count: 3 } as const];
+  const kept = ['day 4', 'day 5', 'day 6', 'day 7'];
+  expect([...planChainRetention(entries, files, keep).bases]).toEqual(kept);
+  const behind = [...entries, base('behind', 75, now - 400 * day)];
+  expect([...planChainRetention(behind, files, keep).bases]).toEqual([...kept, 'behind']);
+  expect(planChainRetention(behind, files, keep).gone.map(({ to }) => to)).toEqual([10, 20, 30, 40]);
+  const ahead = entries.map((e) => (e.revision === 50 || e.revision === 60 ? { ...e, timeMs: e.timeMs + 30 * day } : e));
+  expect([...planChainRetention(ahead, files, keep).bases]).toEqual(kept);
+});
+
+it('any moment of three days can be restored on each of 60 days, though one backup in five has a wrong clock', () => {
+  const next = random(7);
+  const below = (n: number): number => Math.floor(next() * n);
+  let files: StorageFileInfo[] = [];
+  let entries: Manifest[] = [];
+  const madeMs: number[] = [now];
+  for (let hour = 0, from = 1; hour < 60 * 24; hour += 6) {
+    const timeMs = now + hour * 3_600_000;
+    const isWrong = hour > 0 && below(5) === 0;
+    const clockMs = timeMs + (isWrong ? (below(2) === 0 ? -1 : 1) * (20 + below(500)) * day : 0);
+    if (hour % 24 === 0) entries = [...entries, base(`hour ${hour}`, from - 1, clockMs)];
+    const to = from + below(5);
+    for (let i = from; i <= to; i++) madeMs[i] = timeMs;
+    files = [...files, file(from, to, timeMs)];
+    from = to + 1;
+    const { bases, gone } = planChainRetention(entries, files, [{ unit: 'd', count: 3 }]);
+    entries = entries.filter((e) => bases.has(e.name));
+    files = files.filter(({ name }) => !gone.some((piece) => piece.name === name));
+    const pieces = groupSegmentsByChain(files).get(line) ?? [];
+    const ends = entries.map((e) => [e.revision, contiguousSegmentsAfter(pieces, e.revision).at(-1)?.to ?? e.revision] as const);
+    for (let revision = to; revision > 0 && (madeMs[revision] ?? 0) > timeMs - 3 * day; revision--)
+      if (!ends.some(([first, last]) => first <= revision && revision <= last))
+        throw new Error(`hour ${hour}: revision ${revision} is lost`);
+  }
+  // Nothing stays for good either.
+  expect([entries.length, files.length].every((n) => n < 60)).toBe(true);
+});
+
+it('keeps the changes behind a backup whose entry was not copied', async () => {
+  const lone = 'etcd-20260102T030405Z-0000000a.db';
+  const place = new MemoryPlace('place', () => 0);
+  const state = { ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 }), bases: [lone] };
+  place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+  const entries = [base('next', 20, now)];
+  const needs = async (): Promise<number> => {
+    const incomplete = await findChainsMissingManifest(place, await place.list(), entries);
+    return planChainRetention(entries, [file(6, 20, now - 9 * day)], [{ unit: 'd', count: 1 }], incomplete).gone.length;
+  };
+  expect(await needs()).toBe(1);
+  place.put(lone, Buffer.from('x'));
+  expect(await needs()).toBe(0);
+});
+
+it('tells that old changes made room when every whole backup stays', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  for (const [i, timeMs] of [now, now + 10 * day, now + 11 * day].entries()) {
+    const stem = newBackupId(timeMs);
+    const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: String(i) };
+    place.put(backupDataFileName(stem), Buffer.from('x'));
+    place.put(
+      manifestFileName(stem),
+      encodeManifest({ ...ids, name: backupDataFileName(stem), time: new Date(timeMs).toISOString(), revision: 10 + i * 10, bytes: 1, line }),
+    );
+  }
+  place.put(file(11, 20, now + day).name, Buffer.from('x'));
+  expect(await pruneBackups(backups, place, backups.parseRetentionRules(['1d', '4w']), { clusterId: 'c', tell: () => undefined })).toBe(1);
+  expect([...place.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
+});
+
+it('keeps the changes before the backup of a corrupt member', () => {
+  const entries = [base('sound', 5, now), { ...base('corrupt', 20, now + day), corrupt: true }];
+  const files = [file(6, 20, now + day - 1), file(21, 30, now + 9 * day), file(31, 40, now + 10 * day)];
+  const needs = planChainRetention(entries, files, [{ unit: 'd', count: 1 }]);
+  expect([[...needs.bases], needs.gone]).toEqual([['sound', 'corrupt'], []]);
+});
+
+it('lets the backups of a cluster go in which nothing changes', () => {
+  const entries = Array.from({ length: 30 }, (_, i) => base(`day ${i}`, 5, now + i * (day + 1000))).reverse();
+  expect([...planChainRetention(entries, [], [{ unit: 'd', count: 2 }]).bases].sort()).toEqual(['day 27', 'day 28', 'day 29']);
+});
+
+it('lets old changes go at any hour when --keep reaches back less than a day', () => {
+  const days = Array.from({ length: 9 }, (_, i) => i);
+  const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * (day + 1000) + 0.6 * day));
+  for (const files of [[], days.slice(0, 8).map((i) => file(i * 10 + 1, i * 10 + 10, now + (i + 1.5) * day))])
+    for (const rule of [{ unit: 'h', count: 1 } as const, { unit: 'h', count: 12 } as const, { unit: 'd', count: 1 } as const])
+      expect([...planChainRetention(entries, files, [rule]).bases].length, JSON.stringify(rule)).toBeLessThanOrEqual(3);
+});
+
+it('keeps a backup whose first changes are on their way', () => {
+  const entries = [base('first', 5, now - 1000), base('second', 9, now)];
+  expect([...planChainRetention(entries, [], [{ unit: 'h', count: 1 }]).bases]).toEqual(['first', 'second']);
+});
+
+it('names changes that no listed backup leads to', () => {
+  const files = [file(6, 9), file(10, 12)];
+  expect(describeOrphanedChains(files, [base('other', 5, now, '11111111')])).toEqual([
+    `changes from revision 6 to 12 cannot be restored: no listed backup leads to them; if one lost its .json, add "line": "${line}" to the new one`,
+  ]);
+  expect(describeOrphanedChains(files, [base('first', 5, now)])).toEqual([]);
+});

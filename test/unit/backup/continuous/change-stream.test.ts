@@ -1,0 +1,188 @@
+// The watch of a continuous backup: where it begins again, and what ends it.
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { type WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { Code, errors, RpcError } from '../../../../src/api/status.ts';
+import type { BalancerEndpoint } from '../../../../src/client/balancer.ts';
+import { ChangeStream, BackupChainEnded, HistoryDiverged } from '../../../../src/backup/continuous/change-stream.ts';
+import { type RowWatchResponse, storedRowsWatchMethod } from '../../../../src/backup/continuous/stored-rows.ts';
+import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import { ScriptLayer } from '../../client/script-layer.ts';
+
+let script: ScriptLayer<WatchRequest, RowWatchResponse>;
+let tail: ChainTailChecksums;
+let follower: ChangeStream;
+let taken: (readonly [number, number])[];
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] });
+  script = new ScriptLayer();
+  tail = new ChainTailChecksums(10);
+  taken = [];
+  follower = new ChangeStream({ connection: script.layer, dialMs: 0, tail, take: (main, rows) => taken.push([main, rows.length]) });
+});
+afterEach(() => void vi.useRealTimers());
+
+const answer = (message: MessageInit<WatchResponse>): void =>
+  script.last.answer(storedRowsWatchMethod.response.decode(WatchResponse.encode({ watchId: 0, ...message })));
+const events = (mains: readonly number[], more: MessageInit<WatchResponse> = {}): void =>
+  answer({ events: mains.map((modRevision) => ({ kv: { key: Buffer.from('k'), modRevision } })), ...more });
+/** Begins to follow. The result is the error, or `over`. */
+async function follow(): Promise<{ readonly end: Promise<unknown> }> {
+  const end = follower.follow().then(
+    () => 'over',
+    (error: unknown) => error,
+  );
+  await vi.advanceTimersByTimeAsync(1);
+  return { end };
+}
+const startOf = (): number | undefined => script.last.sent[0]?.createRequest?.startRevision;
+
+it('takes whole revisions, however the member divides them', async () => {
+  const { end } = await follow();
+  expect(startOf()).toBe(10);
+  answer({ created: true });
+  expect(follower.isOpen).toBe(true);
+  events([11]);
+  events([12, 12], { fragment: true });
+  expect(taken).toEqual([[11, 1]]);
+  events([12, 13], { fragment: true });
+  // A member that catches up sends a gigabyte as one message: what is complete does not wait for its end.
+  expect(taken.slice(1)).toEqual([[12, 3]]);
+  expect(follower.incomplete).toBe(1);
+  events([13], { fragment: true });
+  expect(follower.incomplete).toBe(2);
+  events([14], { fragment: true });
+  expect(taken.slice(2)).toEqual([[13, 2]]);
+  events([14, 15]);
+  expect(taken.slice(3)).toEqual([
+    [14, 2],
+    [15, 1],
+  ]);
+  expect(follower.incomplete).toBe(0);
+  expect(follower.seen).toBe(15);
+  follower.stop();
+  expect([await end, script.last.cancelled, follower.isOpen]).toEqual(['over', true, false]);
+});
+
+it('ends with its connection, and the next watch goes to another member and compares the last revisions', async () => {
+  const first = await follow();
+  answer({ created: true });
+  events([11, 12]);
+  script.last.break();
+  expect([await first.end, script.failures, follower.loss?.code]).toEqual(['over', 1, Code.Unavailable]);
+  const second = await follow();
+  expect(startOf()).toBe(11);
+  answer({ created: true });
+  events([11, 12, 13]);
+  expect(taken.map(([main]) => main)).toEqual([11, 12, 13]);
+  events([15]);
+  expect(await second.end).toBeInstanceOf(HistoryDiverged);
+});
+
+it.each([
+  ['the connection is refused', () => script.refusals.push(new RpcError({ code: Code.Unavailable, message: 'refused' }, { unsent: true }))],
+  ['the connection is lost first', () => setTimeout(() => script.last.break())],
+  ['no member answers', () => undefined],
+])('fails if %s', async (_, fail) => {
+  fail();
+  const { end } = await follow();
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(await end).toMatchObject({ code: Code.Unavailable });
+  expect(follower.isOpen).toBe(false);
+});
+
+it('moves on from a member that delivers nothing', async () => {
+  const { end } = await follow();
+  answer({ created: true });
+  follower.switchMember();
+  expect([await end, script.failures]).toEqual(['over', 1]);
+});
+
+it('leaves a silent member within seconds, if it gives no sign of life and there is another one', async () => {
+  /** Follows for a minute. Returns how long it took until the watch ended. */
+  const msUntilLeft = async (endpoints: readonly string[], isAlive: boolean, bytesAMs = 0): Promise<number> => {
+    script = new ScriptLayer();
+    script.endpoints = endpoints;
+    let ms = 0;
+    let leftMs = Infinity;
+    const timeout = new RpcError(errors.contextDeadlineExceeded);
+    const unary = (_: unknown, __: unknown, { timeoutMs = 0 }): Promise<unknown> =>
+      isAlive ? Promise.resolve({}) : new Promise((_, reject) => setTimeout(() => reject(timeout), timeoutMs));
+    const channel = {
+      get bytesRead() {
+        return ms * bytesAMs;
+      },
+      unary,
+    };
+    script.slot = { endpoint: { text: 'one' }, channel } as unknown as BalancerEndpoint;
+    follower = new ChangeStream({ connection: script.layer, dialMs: 0, tail, take: () => undefined });
+    const { end } = await follow();
+    void end.then(() => (leftMs = ms));
+    answer({ created: true });
+    for (; ms < 60_000; ms += 100) await vi.advanceTimersByTimeAsync(100);
+    follower.stop();
+    return leftMs;
+  };
+  expect(await msUntilLeft(['one', 'other'], false)).toBeLessThanOrEqual(5000);
+  expect([script.hangs, follower.loss?.message]).toEqual([1, expect.stringContaining('no sign of life')]);
+  expect(await msUntilLeft(['one', 'other'], true)).toBe(Infinity);
+  // The sign of life may wait behind a large message.
+  expect(await msUntilLeft(['one', 'other'], false, 1)).toBe(Infinity);
+  expect(await msUntilLeft(['one'], false)).toBe(Infinity);
+});
+
+it('asks for undivided messages if no changes arrive, until they do', async () => {
+  const isDivided: (boolean | undefined)[] = [];
+  const next = async (): ReturnType<typeof follow> => {
+    const following = await follow();
+    isDivided.push(script.last.sent[0]?.createRequest?.fragment);
+    answer({ created: true });
+    return following;
+  };
+  const first = await next();
+  expect(follower.retryUnfragmented()).toBe(true);
+  expect([await first.end, script.failures]).toEqual(['over', 0]);
+  // Over a slow connection, an undivided message may take too long.
+  for (let i = 0; i < 2; i++) {
+    const { end } = await next();
+    if (i > 0) events([11]);
+    expect([follower.retryUnfragmented(), script.last.cancelled]).toEqual([false, false]);
+    follower.switchMember();
+    await end;
+  }
+  const last = await next();
+  events([11, 12]);
+  script.last.break();
+  await last.end;
+  await next();
+  expect(isDivided).toEqual([true, false, true, false, true]);
+  expect([follower.retryUnfragmented(), script.last.cancelled]).toEqual([true, true]);
+});
+
+it('gets a new token once', async () => {
+  const { end } = await follow();
+  const refuse = (): void =>
+    answer({ created: true, canceled: true, cancelReason: `rpc error: code = Unauthenticated desc = ${errors.invalidAuthToken.message}` });
+  refuse();
+  await vi.advanceTimersByTimeAsync(1);
+  expect([script.streams.length, script.logins]).toEqual([2, 1]);
+  refuse();
+  expect(await end).toMatchObject({ reason: 'invalidAuthToken' });
+});
+
+it('goes on at the compacted revision, if the changes before it were read', async () => {
+  const first = await follow();
+  answer({ created: true });
+  events([11, 12, 13]);
+  script.last.break();
+  await first.end;
+  const { end } = await follow();
+  answer({ canceled: true, compactRevision: 13 });
+  await vi.advanceTimersByTimeAsync(1);
+  expect(startOf()).toBe(13);
+  answer({ canceled: true, compactRevision: 20 });
+  const ended = await end;
+  expect(ended).toBeInstanceOf(BackupChainEnded);
+  expect(ended).toMatchObject({ compacted: 20 });
+});

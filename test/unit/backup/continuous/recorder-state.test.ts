@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { classifyWatchProgress, nextRecorderState } from '../../../../src/backup/continuous/recorder-state.ts';
+
+const healthy = { hasEnded: false, isStopRequested: false, isBufferFull: false, hasFault: false, hasBase: true, isWatchOpen: true };
+
+it.each([
+  [{}, 'following'],
+  [{ hasBase: false }, 'resuming'],
+  [{ isWatchOpen: false }, 'resuming'],
+  [{ hasFault: true, hasBase: false }, 'stalled'],
+  [{ isBufferFull: true, hasFault: true }, 'storage-full'],
+  [{ isStopRequested: true, isBufferFull: true }, 'draining'],
+  [{ hasEnded: true, isStopRequested: true }, 'stopped'],
+] as const)('with %j, the recorder is %s', (facts, state) => {
+  expect(nextRecorderState('following', { ...healthy, ...facts })).toBe(state);
+  expect(nextRecorderState('stopped', { ...healthy, ...facts })).toBe('stopped');
+});
+
+it('gives up a watch only if it delivers nothing although there are changes', () => {
+  const before = { revision: 5, partialRows: 2, atMs: 0 };
+  expect([5000, 10_000, 25_000].map((atMs) => classifyWatchProgress(before, { ...before, atMs }, false))).toEqual(['waiting', 'slow', 'stuck']);
+  const late = { ...before, atMs: 25_000 };
+  expect(classifyWatchProgress(before, late, true)).toBe('healthy');
+  for (const progress of [{ revision: 6 }, { partialRows: 3 }]) expect(classifyWatchProgress(before, { ...late, ...progress }, false)).toBe('healthy');
+});

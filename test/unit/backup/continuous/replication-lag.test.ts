@@ -1,0 +1,98 @@
+// Until when a continuous backup has all changes, and when an outage is over.
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { ReplicationLag } from '../../../../src/backup/continuous/replication-lag.ts';
+import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['Date'], now: 0 }));
+afterEach(() => void vi.useRealTimers());
+
+const row = { tombstone: false, value: new Uint8Array(8) };
+
+it('is complete until a recent time, although the cluster is always some changes ahead', () => {
+  const tail = new ChainTailChecksums(10);
+  const standing = new ReplicationLag(tail, 0, new RealClock());
+  for (let second = 1; second <= 100; second++) {
+    // Each answer comes before the last two changes that it counts.
+    standing.saw(tail.last + 2, second * 1000);
+    for (let i = 0; i < 3; i++) tail.add([row]);
+    expect(standing.coveredMs).toBe(second * 1000);
+  }
+  standing.saw(tail.last + 2, 101_000);
+  tail.add([row]);
+  standing.saw(tail.last + 2, 102_000);
+  expect(standing.coveredMs).toBe(100_000);
+  tail.add([row]);
+  expect(standing.coveredMs).toBe(101_000);
+});
+
+it('tells each failure of an outage once, and ends the outage when all that it held up has arrived', () => {
+  const tail = new ChainTailChecksums(10);
+  const standing = new ReplicationLag(tail, 0, new RealClock());
+  expect(standing.tryClearFault(true)).toBe(false);
+  vi.setSystemTime(1000);
+  expect([standing.fails('cluster', 'a'), standing.fails('watch', 'b'), standing.fails('watch', 'c')]).toEqual([true, true, false]);
+  expect(standing.fault).toBe('c');
+  standing.saw(11, 2000);
+  expect(standing.tryClearFault(true)).toBe(false);
+  tail.add([row]);
+  // Without a watch, the next change would not arrive.
+  expect(standing.tryClearFault(false)).toBe(false);
+  expect(standing.tryClearFault(true)).toBe(true);
+  expect([standing.fault, standing.tryClearFault(true), standing.fails('watch', 'd')]).toEqual([undefined, false, true]);
+});
+
+it('goes by the present time after the clock was set back', () => {
+  const day = 86_400_000;
+  const tail = new ChainTailChecksums(10);
+  const standing = new ReplicationLag(tail, 0, new RealClock());
+  vi.setSystemTime(day);
+  standing.saw(10, day);
+  standing.fails('cluster', 'a');
+  vi.setSystemTime(1000);
+  standing.saw(10, 1000);
+  expect(standing.coveredMs).toBe(1000);
+  expect(standing.tryClearFault(true)).toBe(false);
+  standing.saw(10, 2000);
+  expect(standing.tryClearFault(true)).toBe(true);
+});
+
+it('knows which changes arrive late from a member that hung', () => {
+  const tail = new ChainTailChecksums(10);
+  const standing = new ReplicationLag(tail, 0, new RealClock());
+  for (const [revision, answerMs, nowMs, late] of [
+    [10, 5000, 9000, 0],
+    [10, 10_000, 19_000, 0],
+    [10, 15_000, 26_000, 12],
+    // Another member has told that revision 11 was there.
+    [11, 20_000, 29_000, 11],
+    [11, 25_000, 31_000, 12],
+  ] as const) {
+    standing.saw(revision, answerMs);
+    vi.setSystemTime(nowMs);
+    standing.beat();
+    standing.markResponsive();
+    expect(standing.lastLateRevision(12)).toBe(late);
+  }
+});
+
+it('does not take changes for late because the cluster tells its revision to users only', () => {
+  const standing = new ReplicationLag(new ChainTailChecksums(10), 0, new RealClock());
+  vi.setSystemTime(60_000);
+  standing.beat();
+  standing.markResponsive();
+  standing.refused();
+  vi.setSystemTime(65_000);
+  expect(standing.lastLateRevision(12)).toBe(0);
+  vi.setSystemTime(75_000);
+  expect(standing.lastLateRevision(12)).toBe(12);
+});
+
+it('takes changes for late that arrive after the process was suspended', () => {
+  const standing = new ReplicationLag(new ChainTailChecksums(10), 0, new RealClock());
+  vi.setSystemTime(60_000);
+  standing.saw(10, 60_000);
+  expect(standing.lastLateRevision(12)).toBe(12);
+  standing.markResponsive();
+  expect(standing.lastLateRevision(12)).toBe(0);
+});

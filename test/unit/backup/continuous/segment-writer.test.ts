@@ -1,0 +1,348 @@
+// Files of changes are put together to larger ones. Whenever the writer is killed, what it wrote leads on without a gap.
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
+import { BackupError } from '../../../../src/backup/backup-error.ts';
+import { backupDataFileName, manifestFileName, encodeManifest, newBackupId } from '../../../../src/backup/catalog.ts';
+import { groupSegmentsByChain, contiguousSegmentsAfter, readChainStates } from '../../../../src/backup/continuous/chain.ts';
+import { SegmentWriter } from '../../../../src/backup/continuous/segment-writer.ts';
+import { readWholeStorageFile } from '../../../../src/backup/restore/replayed-store.ts';
+import { decryptSegment, parseSegmentFile, parseSegmentName, decompressSegmentRecords } from '../../../../src/backup/continuous/segment.ts';
+import { decodeSegmentRecords, SegmentRecordType } from '../../../../src/backup/continuous/segment-records.ts';
+import { SegmentScratchFile } from '../../../../src/backup/restore/scratch-file.ts';
+import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
+import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
+import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { MemoryPlace } from '../../../support/backup-place.ts';
+import { random } from '../../../support/random.ts';
+
+const line = '0a1b2c3d';
+const pieceMs = 4000;
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }));
+afterEach(() => void vi.useRealTimers());
+
+const rowsOf = (main: number): { tombstone: boolean; value: Uint8Array }[] => [
+  { tombstone: false, value: KeyValue.encode({ key: Buffer.from('k'), value: Buffer.from(String(main)), modRevision: main }) },
+];
+
+/** Revisions that a restore reads behind revision 10, each with the right value. */
+async function restorable(place: MemoryPlace): Promise<number> {
+  const keys = await DecryptionKeyRing.of({ key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false });
+  const scratch = new SegmentScratchFile(createOfflineToolContext(0).disk);
+  let last = 10;
+  for (const { name } of contiguousSegmentsAfter(groupSegmentsByChain(await place.list()).get(line) ?? [], last))
+    for (const record of decodeSegmentRecords(decompressSegmentRecords(await decryptSegment(parseSegmentFile(await readWholeStorageFile(place, name), name), name, keys, scratch)), name)) {
+      if (record.type !== SegmentRecordType.revision || record.main <= last) continue;
+      if (record.main !== last + 1 || !Buffer.from(record.rows[0]?.value ?? []).equals(rowsOf(record.main)[0]?.value ?? Buffer.alloc(0)))
+        throw new Error(`revision ${last + 1} is not in ${name}`);
+      last = record.main;
+    }
+  scratch.close();
+  return last;
+}
+
+it('loses no revision that was written, however often the writer is killed', { timeout: 60_000 }, async () => {
+  const next = random(3);
+  const place = new MemoryPlace('place', () => 0);
+  let fewest = Infinity;
+  for (let life = 0, written = 10; life < 3; life++) {
+    const state = (await readChainStates(place, await place.list())).get(line);
+    const tail = new ChainTailChecksums(state?.revision ?? 10, state?.tail);
+    expect(tail.last).toBeGreaterThanOrEqual(written);
+    let isDead = false;
+    let left = life === 0 ? Infinity : 190 + Math.floor(next() * 220);
+    let goOn = (): void => undefined;
+    const change = <T>(make: () => Promise<T>): Promise<T> => {
+      isDead ||= left-- <= 0;
+      if (!isDead) return make();
+      goOn();
+      return new Promise(() => undefined);
+    };
+    const mortal = Object.assign(Object.create(place) as MemoryPlace, {
+      write: async (name: string, bytes: Uint8Array) => {
+        await change(() => place.write(name, bytes));
+        if ((parseSegmentName(name)?.to ?? 0) >= tail.last) goOn();
+      },
+      remove: (name: string) => change(() => place.remove(name)),
+    });
+    const writer = writerOf(mortal, tail);
+    for (let pieces = 0; pieces < 205 && !isDead; pieces++) {
+      const main = tail.last + 1;
+      tail.add(rowsOf(main));
+      writer.add(main, rowsOf(main));
+      const isWritten = new Promise<void>((resolve) => (goOn = resolve));
+      vi.advanceTimersByTime(pieceMs);
+      await isWritten;
+      if (!isDead) written = main;
+    }
+    fewest = Math.min(fewest, place.files.size);
+    expect(await restorable(place)).toBeGreaterThanOrEqual(written);
+  }
+  expect(fewest).toBeLessThan(100);
+});
+
+function fail(error: unknown): void {
+  throw error;
+}
+
+const refusedRemovals: string[] = [];
+
+const writerOf = (
+  place: MemoryPlace,
+  tail: ChainTailChecksums,
+  bases: readonly string[] = [],
+  failed = fail,
+  stored?: (revision: number) => void,
+): SegmentWriter =>
+  new SegmentWriter({
+    place,
+    seal: undefined,
+    line,
+    clusterId: 'c',
+    tail,
+    clock: new RealClock(),
+    facts: { idle: 0, access: undefined },
+    bases,
+    beside: async () => [],
+    failed,
+    onRemoveFailed: (why) => refusedRemovals.push(why),
+    ...(stored && { recovered: stored }),
+  });
+
+it('soon stores what was changed while no run watched', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  const writer = writerOf(place, tail);
+  writer.addLate(0, 11);
+  tail.add(rowsOf(11));
+  writer.add(11, rowsOf(11));
+  vi.advanceTimersByTime(pieceMs / 4);
+  vi.useRealTimers();
+  await vi.waitFor(() => expect([...place.files.keys()]).toEqual([expect.stringMatching(/11-11\.changes$/)]), 10_000);
+});
+
+it('gathers what is changed while the place does not answer into few files', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  let answer = (): void => undefined;
+  const back = new Promise<void>((resolve) => (answer = resolve));
+  const slow = Object.assign(Object.create(place) as MemoryPlace, {
+    write: async (name: string, bytes: Uint8Array) => {
+      await back;
+      return place.write(name, bytes);
+    },
+  });
+  const tail = new ChainTailChecksums(10);
+  const writer = writerOf(slow, tail);
+  for (let main = 11; main <= 510; main++) {
+    tail.add(rowsOf(main));
+    writer.add(main, rowsOf(main));
+    vi.advanceTimersByTime(pieceMs);
+  }
+  vi.useRealTimers();
+  answer();
+  await vi.waitFor(async () => expect(await restorable(place)).toBe(510), 10_000);
+  expect(place.files.size).toBe(2);
+});
+
+it('writes no changes to an empty folder in place of the one that has the earlier ones', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  let refused: (error: unknown) => void = () => undefined;
+  const refusal = new Promise<unknown>((resolve) => (refused = resolve));
+  const writer = writerOf(place, tail, [], (error) => refused(error));
+  await writer.cover(0);
+  const disk = new Map(place.files);
+  place.files.clear();
+  tail.add(rowsOf(11));
+  writer.add(11, rowsOf(11));
+  vi.advanceTimersByTime(pieceMs);
+  expect(String(await refusal)).toContain('if its disk is not mounted');
+  expect(place.files.size).toBe(0);
+  for (const [name, file] of disk) place.files.set(name, file);
+  await vi.advanceTimersByTimeAsync(pieceMs);
+  await writer.end(new AbortController().signal);
+  expect(await restorable(place)).toBe(11);
+});
+
+it('writes the changes soon after the place is back, however long it was away', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  let refused: () => void = () => undefined;
+  const refusal = new Promise<void>((resolve) => (refused = resolve));
+  const stored: number[] = [];
+  const writer = writerOf(
+    place,
+    tail,
+    [],
+    () => refused(),
+    (revision) => stored.push(revision),
+  );
+  await writer.cover(0);
+  const write = place.write.bind(place);
+  place.write = () => Promise.reject(new BackupError('the bucket does not answer'));
+  tail.add(rowsOf(11));
+  writer.add(11, rowsOf(11));
+  vi.advanceTimersByTime(pieceMs);
+  await refusal;
+  await vi.advanceTimersByTimeAsync(610_000);
+  place.write = write;
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(await restorable(place)).toBe(11);
+  expect(stored).toEqual([11]);
+  await writer.end(new AbortController().signal);
+});
+
+it('says at the end which changes the place has not stored', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  const writer = writerOf(place, tail, [], () => undefined);
+  place.write = () => Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
+  tail.add(rowsOf(11));
+  writer.add(11, rowsOf(11));
+  const why = 'changes behind revision 10 are missing in the backup: write x.changes: no space left on device';
+  await expect(writer.end(AbortSignal.abort())).rejects.toThrow(why);
+});
+
+it('writes no changes behind a gap, to an older copy of the disk', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  let refused: (error: unknown) => void = () => undefined;
+  const refusal = new Promise<unknown>((resolve) => (refused = resolve));
+  const writer = writerOf(place, tail, [], (error) => refused(error));
+  const add = async (main: number): Promise<void> => {
+    tail.add(rowsOf(main));
+    writer.add(main, rowsOf(main));
+    await vi.advanceTimersByTimeAsync(pieceMs);
+  };
+  const isStored = (main: number): Promise<void> => vi.waitFor(async () => expect(await restorable(place)).toBe(main));
+  await writer.cover(0);
+  await add(11);
+  await isStored(11);
+  const copy = new Map(place.files);
+  await add(12);
+  await isStored(12);
+  const disk = new Map(place.files);
+  place.files.clear();
+  for (const [name, file] of copy) place.files.set(name, file);
+  await add(13);
+  expect(String(await refusal)).toContain('does not have the newest changes');
+  expect([...place.files.keys()]).toEqual([...copy.keys()]);
+  for (const [name, file] of disk) place.files.set(name, file);
+  await vi.advanceTimersByTimeAsync(pieceMs);
+  await writer.end(new AbortController().signal);
+  expect(await restorable(place)).toBe(13);
+});
+
+it('goes on when its last piece was removed, since a later backup contains it', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  const writer = writerOf(place, tail);
+  const add = async (main: number): Promise<void> => {
+    tail.add(rowsOf(main));
+    writer.add(main, rowsOf(main));
+    await vi.advanceTimersByTimeAsync(pieceMs);
+  };
+  const piece = (): string | undefined => [...place.files.keys()].find((name) => name.endsWith('.changes'));
+  await add(11);
+  await vi.waitFor(() => expect(piece()).toContain('11-11'));
+  await place.remove(piece() ?? '');
+  const stem = newBackupId(1000);
+  const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: 's' };
+  place.put(backupDataFileName(stem), Buffer.from('x'));
+  place.put(manifestFileName(stem), encodeManifest({ ...ids, name: backupDataFileName(stem), time: new Date(1000).toISOString(), revision: 11, bytes: 1, line }));
+  // A cluster without changes is not worth reading the whole catalogue every few seconds.
+  const list = place.list.bind(place);
+  let lists = 0;
+  place.list = () => (lists++, list());
+  for (let i = 0; i < 3; i++) await writer.checkStorage();
+  expect(lists).toBe(1);
+  await add(12);
+  await vi.waitFor(() => expect(piece()).toContain('12-12'));
+  await writer.end(new AbortController().signal);
+});
+
+it('never says that changes are complete until a time before the last one', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  const writer = writerOf(place, tail);
+  const beganMs = Date.now();
+  tail.add(rowsOf(11));
+  writer.add(11, rowsOf(11));
+  await writer.end(new AbortController().signal);
+  await writer.cover(beganMs - 60_000);
+  expect((await readChainStates(place, await place.list())).get(line)?.timeMs).toBeGreaterThanOrEqual(beganMs);
+});
+
+it('names the backups of all machines that write the line, so that each can be listed again', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  for (const bases of [['a'], ['a', 'c'], ['a', 'b']]) await writerOf(place, new ChainTailChecksums(10), bases).cover(0);
+  expect((await readChainStates(place, await place.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
+});
+
+it('writes new changes while the merge of earlier ones takes long', { timeout: 60_000 }, async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const tail = new ChainTailChecksums(10);
+  let written = (): void => undefined;
+  let merge = (): void => undefined;
+  const isMerged = new Promise<void>((resolve) => (merge = resolve));
+  const slow = Object.assign(Object.create(place) as MemoryPlace, {
+    write: async (name: string, bytes: Uint8Array) => {
+      const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
+      if (from < to) return isMerged.then(() => place.write(name, bytes));
+      await place.write(name, bytes);
+      written();
+    },
+    remove: (name: string) => place.remove(name),
+  });
+  const writer = writerOf(slow, tail);
+  for (let pieces = 0; pieces < 203; pieces++) {
+    const main = tail.last + 1;
+    tail.add(rowsOf(main));
+    writer.add(main, rowsOf(main));
+    const isWritten = new Promise<void>((resolve) => (written = resolve));
+    vi.advanceTimersByTime(pieceMs);
+    await isWritten;
+  }
+  expect([place.files.size, await restorable(place)]).toEqual([203, 213]);
+  merge();
+  await writer.end(new AbortController().signal);
+  expect([place.files.size, await restorable(place)]).toEqual([4, 213]);
+});
+
+it('goes on merging after a failure that passed, and where nothing may be removed', { timeout: 60_000 }, async () => {
+  const filesAfter = async (count: number, fails: (what: 'write' | 'remove', merges: number) => boolean): Promise<number> => {
+    const place = new MemoryPlace('place', () => 0);
+    const tail = new ChainTailChecksums(10);
+    let merges = 0;
+    let goOn = (): void => undefined;
+    const failing = Object.assign(Object.create(place) as MemoryPlace, {
+      write: async (name: string, bytes: Uint8Array) => {
+        const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
+        if (from < to && fails('write', ++merges)) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
+        await place.write(name, bytes);
+        if (to >= tail.last) goOn();
+      },
+      remove: async (name: string) => {
+        if (fails('remove', merges)) throw Object.assign(new Error('denied'), { code: 'EACCES' });
+        await place.remove(name);
+      },
+    });
+    const writer = writerOf(failing, tail);
+    for (let pieces = 0; pieces < count; pieces++) {
+      const main = tail.last + 1;
+      tail.add(rowsOf(main));
+      writer.add(main, rowsOf(main));
+      const isWritten = new Promise<void>((resolve) => (goOn = resolve));
+      vi.advanceTimersByTime(pieceMs);
+      await isWritten;
+    }
+    await writer.end(new AbortController().signal);
+    expect(await restorable(place)).toBe(10 + count);
+    return place.files.size;
+  };
+  expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'write')).toBe(201);
+  expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'remove')).toBe(202);
+  refusedRemovals.length = 0;
+  expect(await filesAfter(800, (what) => what === 'remove')).toBe(804);
+  expect(refusedRemovals).toHaveLength(1);
+});

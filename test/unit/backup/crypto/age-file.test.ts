@@ -1,0 +1,155 @@
+// Backups in the format of age: what is written is read here, by age's own library, and by age itself.
+import { armor, Decrypter, generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
+import { randomBytes } from 'node:crypto';
+import { beforeAll, describe, expect, it } from 'vitest';
+import type { DiskFile } from '../../../../src/base/disk.ts';
+import { AgeEncryption, isAgeFile, openAgeFile } from '../../../../src/backup/crypto/age-file.ts';
+import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
+import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
+import { fileOf } from '../../../support/bytes-file.ts';
+
+const chunk = 65536;
+let identity = '';
+let other = '';
+let encryption: AgeEncryption;
+beforeAll(async () => {
+  [identity, other] = [await generateIdentity(), await generateIdentity()];
+  encryption = new AgeEncryption({ recipients: [await identityToRecipient(identity), await identityToRecipient(other)] });
+});
+
+function whole(file: DiskFile): Buffer {
+  const out = Buffer.alloc(file.size());
+  expect(file.read(out, 0)).toBe(out.length);
+  return out;
+}
+
+async function encrypted(text: Uint8Array, by = encryption): Promise<Buffer> {
+  const seal = await by.begin();
+  let parts: Uint8Array[] = [];
+  // A first attempt that was broken off.
+  seal.writer(() => undefined).write(Buffer.alloc(2 * chunk, 1));
+  const writer = seal.writer((b) => parts.push(Uint8Array.from(b)));
+  for (let at = 0; at < text.length; at += 10_000) writer.write(text.subarray(at, at + 10_000));
+  writer.end();
+  const bytes = Buffer.concat(parts);
+  parts = [];
+  expect(whole(seal.reader(fileOf(bytes))).equals(text)).toBe(true);
+  return bytes;
+}
+
+it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
+  '%i bytes are read back with either identity, by us and by the library',
+  async (size) => {
+    const text = randomBytes(size);
+    const bytes = await encrypted(text);
+    expect(isAgeFile(fileOf(bytes))).toBe(true);
+    for (const one of [identity, other]) {
+      expect(whole(await openAgeFile(fileOf(bytes), { identities: [one], passphrase: undefined })).equals(text)).toBe(true);
+      const decrypter = new Decrypter();
+      decrypter.addIdentity(one);
+      expect(Buffer.from(await decrypter.decrypt(bytes)).equals(text)).toBe(true);
+    }
+  },
+);
+
+it('a passphrase does as well', async () => {
+  const bytes = await encrypted(Buffer.from('text'), new AgeEncryption({ passphrase: 'correct horse', workFactor: 10 }));
+  expect(whole(await openAgeFile(fileOf(bytes), { identities: [], passphrase: 'correct horse' })).toString()).toBe('text');
+  for (const wrong of [
+    { identities: [identity], passphrase: undefined },
+    { identities: [], passphrase: 'battery staple' },
+  ])
+    await expect(openAgeFile(fileOf(bytes), wrong)).rejects.toThrow('cannot be opened');
+  const decrypter = new Decrypter();
+  decrypter.addPassphrase('correct horse');
+  expect(await decrypter.decrypt(bytes, 'text')).toBe('text');
+});
+
+it('any number of recipients leaves an entry that can be read', async () => {
+  const secret = await generateHybridIdentity();
+  const recipient = await identityToRecipient(secret);
+  const seal = await new AgeEncryption({ recipients: Array.from({ length: 17 }, () => recipient) }).begin();
+  expect(seal.note).toEqual({ keyId: 'age' });
+  const ring = await DecryptionKeyRing.of({ key: undefined, identities: [secret], passphrase: undefined, allowUnencrypted: false });
+  expect(() => ring.check({ name: 'x.db', ...seal.note })).not.toThrow();
+});
+
+it('the text form is told from what is not encrypted', () => {
+  const text = armor.encode(Buffer.from('age-encryption.org/v1\n'));
+  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow('is in the text form of age (--armor)');
+});
+
+it('what was changed, cut off or exchanged is refused', async () => {
+  const bytes = await encrypted(randomBytes(3 * chunk));
+  const from = bytes.length - 3 * (chunk + 16);
+  const flipped = (at: number): Buffer => {
+    const copy = Buffer.from(bytes);
+    copy[at] = (copy[at] as number) ^ 1;
+    return copy;
+  };
+  const wrong = {
+    'cut short': bytes.subarray(0, -1),
+    'without its last chunk': bytes.subarray(0, -(chunk + 16)),
+    longer: Buffer.concat([bytes, bytes.subarray(-(chunk + 16))]),
+    'without chunks': bytes.subarray(0, from),
+    'changed nonce': flipped(from - 1),
+    'changed text': flipped(from + chunk + 100),
+    'changed header': flipped(40),
+    'without the header’s end': bytes.subarray(0, 60),
+  };
+  for (const [what, b] of Object.entries(wrong))
+    await expect(openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole), what).rejects.toThrow(
+      /altered, damaged or cut short|cannot be opened|header has no end/,
+    );
+});
+
+describe('keys', () => {
+  const name = 'x.db';
+  const none = { key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false };
+
+  it('are looked at before a backup is fetched', async () => {
+    const recipients = [await identityToRecipient(identity)];
+    const why = async (entry: object, options: object): Promise<string> => {
+      const ring = await DecryptionKeyRing.of({ ...none, ...options });
+      try {
+        ring.check({ name, ...entry });
+        return 'fits';
+      } catch (error) {
+        return (error as Error).message;
+      }
+    };
+    const key = new BackupSecretKey(Buffer.alloc(32, 1));
+    const age = { keyId: 'age', recipients };
+    expect(await why(age, { identities: [other, identity] })).toBe('fits');
+    expect(await why(age, { identities: [other] })).toMatch(
+      `x.db is encrypted for ${recipients[0]}; give the secret key that belongs to it by --identity-file`,
+    );
+    expect(await why(age, { key })).toMatch('--identity-file');
+    expect(await why({ keyId: 'age', recipients: [] }, { identities: [identity] })).toMatch('--passphrase-file');
+    expect(await why({ keyId: 'age', recipients: [] }, { passphrase: 'x' })).toBe('fits');
+    expect(await why({ keyId: key.id }, { key })).toBe('fits');
+    expect(await why({ keyId: 'other' }, { key })).toMatch('was encrypted with the key other');
+    expect(await why({ keyId: key.id }, { identities: [identity] })).toMatch('--encryption-key-file');
+    expect(await why({}, {})).toBe('fits');
+    for (const options of [{ key }, { identities: [identity] }, { passphrase: 'x' }]) {
+      expect(await why({}, options)).toMatch('x.db is not encrypted, though a key was given');
+      expect(await why({}, { ...options, allowUnencrypted: true })).toBe('fits');
+    }
+  });
+
+  it('that are none are refused', async () => {
+    expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow('"age1x" is no public key of age');
+    expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow('is no public key of age');
+    await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow('this is no identity of age');
+    for (const one of ['AGE-PLUGIN-YUBIKEY-1', '-----BEGIN OPENSSH PRIVATE KEY-----'])
+      await expect(DecryptionKeyRing.of({ ...none, identities: [one] })).rejects.toThrow('keys of SSH and of plugins');
+  });
+
+  it('that are secret are not told to anybody', () => {
+    for (const secret of [identity, 'correct horse']) {
+      const use = (): unknown => new AgeEncryption({ recipients: [secret] });
+      expect(use).toThrow(/a secret key of age was given|one of the recipients is no public key/);
+      expect(use).not.toThrow(secret);
+    }
+  });
+});

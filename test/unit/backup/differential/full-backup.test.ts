@@ -1,0 +1,153 @@
+// Which whole backup a new one continues, and that nobody removes it meanwhile.
+import { expect, it } from 'vitest';
+import * as backups from '../../../../src/backup/backups.ts';
+import type { Manifest } from '../../../../src/backup/catalog.ts';
+import type { DecryptedBackup } from '../../../../src/backup/differential/backup-file.ts';
+import { encodeDifferentialHeader } from '../../../../src/backup/differential/differential-backup.ts';
+import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
+import { filterRemovableBackups, chooseBaseFullBackup } from '../../../../src/backup/differential/full-backup.ts';
+import type { BackupStorage } from '../../../../src/backup/storage/storage.ts';
+import { pruneBackups } from '../../../../src/commands/backup/prune.ts';
+import type { Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
+import { MemoryPlace } from '../../../support/backup-place.ts';
+import { ModelStore } from '../../../support/model-store.ts';
+import { random } from '../../../support/random.ts';
+
+const hourMs = 3_600_000;
+const trace = { term: 2, index: 9, below: 0, keys: '', tail: '' };
+const megabytes = 10 * 2 ** 20;
+
+function entry(n: number, more: Partial<Manifest> = {}): Manifest {
+  const name = `etcd-20260102T0${n}0000Z-0000000${n}.db`;
+  const timeMs = n * hourMs;
+  const fixed = { format: 1, time: '', host: 'h', memberId: 'm', version: '3.7.1', sha256: String(n).repeat(64), clusterId: 'c' };
+  return { ...fixed, name, timeMs, revision: n, bytes: megabytes, mark: String(n), trace: { ...trace, compacted: n }, ...more };
+}
+
+it('the last whole backup is continued, unless it is old, or the difference large', () => {
+  const whole = entry(1);
+  const small = entry(2, { since: whole.name, bytes: 4 * 2 ** 20 });
+  const options = { clusterId: 'c', nowMs: 3 * hourMs, everyMs: 3 * hourMs, note: undefined };
+  const chosen = (entries: readonly Manifest[], more: Partial<typeof options> = {}): string | undefined =>
+    chooseBaseFullBackup({ entries, problems: [] }, { ...options, ...more })?.name;
+  expect([chosen([whole]), chosen([small, whole])]).toEqual([whole.name, whole.name]);
+  expect([chosen([]), chosen([whole], { clusterId: 'other' }), chosen([whole], { everyMs: hourMs })]).toEqual([
+    undefined,
+    undefined,
+    undefined,
+  ]);
+  expect(chosen([entry(2, { since: whole.name, bytes: 6 * 2 ** 20 }), whole])).toBeUndefined();
+  expect(chosen([entry(2, { corrupt: true }), whole])).toBe(whole.name);
+  // From a wrong revision on, rows would be missing.
+  expect(chosen([{ ...whole, revision: 2 }])).toBeUndefined();
+  expect(chosen([{ ...whole, isAltered: true }])).toBeUndefined();
+  expect(chosen([{ ...whole, revision: 7, trace: { ...trace, compacted: 1, tail: '6.0/1/0/0,7.1/1/0/0' } }])).toBe(whole.name);
+  // A time that has not come yet says nothing.
+  expect(chosen([entry(9), small, whole])).toBe(whole.name);
+  // It opens with the same key.
+  const sealed = entry(1, { keyId: 'k1' });
+  const withKey = (keyId: string, recipients?: readonly string[]): string | undefined =>
+    chooseBaseFullBackup({ entries: [sealed], problems: [] }, { ...options, note: { keyId, ...(recipients && { recipients }) } })?.name;
+  expect([withKey('k1'), withKey('k2'), withKey('age', [])]).toEqual([sealed.name, undefined, undefined]);
+});
+
+it('a whole backup stays with those that need it, and goes after them', () => {
+  const whole = entry(1);
+  const [one, other] = [entry(2, { since: whole.name }), entry(3, { since: whole.name })];
+  const last = entry(4);
+  const all = [last, other, one, whole];
+  const files = all.map(({ name, bytes }) => ({ name, bytes, changedMs: 0 }));
+  const names = (gone: readonly Manifest[], there = files): string[] => filterRemovableBackups(gone, all, there).map((e) => e.name);
+  expect(names([whole, one])).toEqual([one.name]);
+  expect(names([whole, one, other])).toEqual([one.name, other.name, whole.name]);
+  // One without an entry may need any that was there before it.
+  const lone = { name: 'etcd-20260102T013000Z-0000000a.db', bytes: 1, changedMs: 0 };
+  expect(names([whole, one, other, last], [...files, lone])).toEqual([one.name, other.name, last.name]);
+  const told: string[] = [];
+  filterRemovableBackups([whole, one, other, last], all, [...files, lone], (line) => told.push(line));
+  filterRemovableBackups([last], all, [...files, lone], (line) => told.push(line));
+  expect(told).toEqual([`kept 1 old backup: ${lone.name} may need one of them\n`]);
+});
+
+/** The place with pauses, so that two runs come between one another at any point. */
+function slow(place: BackupStorage, next: () => number): BackupStorage {
+  const slowness = 1 + 9 * next();
+  const pause = async (): Promise<void> => {
+    for (let n = Math.floor(next() * slowness); n > 0; n--) await new Promise((resolve) => setImmediate(resolve));
+  };
+  const after =
+    <A extends unknown[], T>(f: (...args: A) => Promise<T>) =>
+    async (...args: A): Promise<T> => {
+      await pause();
+      const result = await f(...args);
+      await pause();
+      return result;
+    };
+  return {
+    name: place.name,
+    list: after(() => place.list()),
+    stat: after((name) => place.stat(name)),
+    read: after((name) => place.read(name)),
+    write: after((name, bytes) => place.write(name, bytes)),
+    remove: after((name) => place.remove(name)),
+    stage: after((name) => place.stage(name)),
+    open: after((name) => place.open(name)),
+  };
+}
+
+it('a run that continues a whole backup, and one that removes it, give way to one another', { timeout: 60_000 }, async () => {
+  const counts = { continued: 0, removed: 0 };
+  for (let seed = 1; seed <= 150; seed++) {
+    const next = random(seed);
+    let nowMs = Date.UTC(2026, 0, 5);
+    const place = new MemoryPlace('place', () => nowMs);
+    const store = new ModelStore();
+    const states: ModelStore[] = [];
+    const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
+      const text = Buffer.alloc(file.size());
+      file.read(text, 0);
+      const [number, after] = text.toString('latin1').trim().split(' ').map(Number);
+      states[number ?? 0]?.show(tracer, after);
+      return { revision: 0 };
+    };
+    const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
+      const { entry: made, marksServed = [] } = await backups.makeBackup({
+        place: at,
+        key: undefined,
+        timeMs: nowMs,
+        silenceMs: 600_000,
+        wholeEveryMs: everyMs,
+        take: async (write, _restart, mark, wholeOf) => {
+          const since = await wholeOf('c');
+          if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
+          write(Buffer.from(`${states.push(store.copy()) - 1} ${since?.revision ?? 0}`));
+          store.grant(mark);
+          return { clusterId: 'c', memberId: 'm', version: '3.7.1', since };
+        },
+        check,
+      });
+      for (const lease of marksServed) store.revoke(lease);
+      return made;
+    };
+    store.put('a', '1');
+    const whole = await run(place, 0);
+    nowMs += 60_000;
+    store.put('b', '1');
+    const making = run(slow(place, next), hourMs).catch((error: unknown) => {
+      if (!(error instanceof backups.BaseMismatch)) throw error;
+    });
+    const clearing = (async () => {
+      // Another whole one takes the place of the first.
+      const at = slow(place, next);
+      const made = await run(at, 0);
+      await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), { clusterId: 'c', made, tell: () => undefined });
+    })();
+    await Promise.all([making, clearing]);
+    const { entries, problems } = await backups.readBackupCatalog(place);
+    expect(problems, `seed ${seed}`).toEqual([]);
+    if (entries.some((e) => e.since === whole.name)) counts.continued++;
+    if (!entries.some((e) => e.name === whole.name)) counts.removed++;
+  }
+  expect(counts.continued).toBeGreaterThan(10);
+  expect(counts.removed).toBeGreaterThan(10);
+});

@@ -1,0 +1,68 @@
+// A difference is of use only with the whole backup that it was made for.
+import { describe, expect, it } from 'vitest';
+import { DifferentialBackup, encodeDifferentialHeader, type FullBackupRef } from '../../../../src/backup/differential/differential-backup.ts';
+import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
+import { fileOf } from '../../../support/bytes-file.ts';
+
+const since: FullBackupRef = { name: 'etcd-20260102T030405Z-0000000a.db', bytes: 1, sha256: '', revision: 20 };
+
+function rows(...all: readonly (readonly [main: number, sub: number])[]): RetainedRowSet {
+  const kept = new RetainedRowSet();
+  for (const [main, sub] of all) kept.addRow(main, sub);
+  return kept;
+}
+
+/** What a compaction at 10 left: 3.0, 5.1 and all from 10 on. */
+const head = encodeDifferentialHeader(since, 10, rows([5, 1], [3, 0]));
+const difference = DifferentialBackup.in(fileOf(head, 'later.db'));
+
+it.each([
+  ['exactly these', rows([3, 0], [5, 1], [10, 0], [20, 0])],
+  ['others, which the compaction removed', rows([2, 0], [3, 0], [5, 0], [5, 1], [5, 2], [9, 0])],
+])('the whole backup has %s', (_what, all) => {
+  expect(() => difference?.checkRows(all.pack())).not.toThrow();
+});
+
+it.each([
+  ['lacks revision 3.0', rows([2, 0], [5, 1])],
+  ['lacks revision 5.1', rows([3, 0], [5, 0], [5, 2])],
+  ['lacks revision 5.1', rows([3, 0])],
+  ['goes further than revision 20', rows([3, 0], [5, 1], [21, 0])],
+])('the whole backup %s', (why, all) => {
+  expect(() => difference?.checkRows(all.pack())).toThrow(`${since.name} ${why}`);
+});
+
+it('one flipped bit never makes it a list of other rows', () => {
+  const all = rows(...Array.from({ length: 300 }, (_, i) => [2 * i + 1, 0] as const));
+  const whole = encodeDifferentialHeader({ ...since, revision: 900 }, 700, all);
+  const from = whole.length - all.pack().length;
+  for (let bit = 0; bit < 8 * (whole.length - from); bit++) {
+    const bytes = Buffer.from(whole);
+    const at = from + (bit >>> 3);
+    bytes[at] = (bytes[at] as number) ^ (1 << (bit & 7));
+    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow('damaged');
+  }
+  const compacted = Buffer.from(whole.toString('latin1').replace('"compacted":700', '"compacted":300'), 'latin1');
+  expect(() => DifferentialBackup.in(fileOf(compacted))).toThrow('damaged');
+});
+
+describe('a file', () => {
+  const changed = (at: number, to: number): Buffer => {
+    const bytes = Buffer.from(head);
+    bytes[at] = to;
+    return bytes;
+  };
+
+  it('that begins otherwise is a whole backup', () => {
+    expect([DifferentialBackup.in(fileOf(changed(0, 0))), DifferentialBackup.in(fileOf(head.subarray(0, 9)))]).toEqual([undefined, undefined]);
+  });
+
+  it.each([
+    ['of a later format', changed(8, 2), 'x was written by a newer version; use a newer tsetcd'],
+    ['that was cut short', head.subarray(0, 100), 'x was altered, damaged or cut short'],
+    ['with another description', changed(16, 0), 'x was altered, damaged or cut short'],
+    ['with a very long one', changed(15, 1), 'x was altered, damaged or cut short'],
+  ])('%s is refused', (_what, bytes, why) => {
+    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(why);
+  });
+});

@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest';
+import type { Manifest } from '../../../src/backup/catalog.ts';
+import { BackupJobStatus } from '../../../src/backup/job-status.ts';
+
+const minute = 60_000;
+
+function job(isContinuous: boolean): { status: BackupJobStatus; time: { ms: number }; backup: (more?: Partial<Manifest>) => Manifest } {
+  const time = { ms: Date.UTC(2026, 0, 2) };
+  const status = new BackupJobStatus({ wall: () => time.ms }, { everyMs: 60 * minute, isContinuous });
+  return { status, time, backup: (more) => ({ timeMs: time.ms, revision: 7, bytes: 100, ...more }) as Manifest };
+}
+const metric = (status: BackupJobStatus, name: string): number =>
+  Number(new RegExp(`^tsetcd_backup_${name} (.*)`, 'm').exec(status.metrics.text())?.[1]);
+
+it('a periodic job is ready from a backup until a failure, or until it hangs', () => {
+  const { status, time, backup } = job(false);
+  const steps = [
+    () => undefined,
+    () => status.backupMade(backup()),
+    () => status.failed({ isBackupMade: true }),
+    () => status.failed(),
+    () => status.backupMade(backup({ since: 'etcd-20260101T000000Z-0a1b2c3d.db' })),
+    () => (time.ms += 126 * minute),
+  ];
+  expect(steps.map((step) => (step(), metric(status, 'ready')))).toEqual([0, 1, 1, 0, 1, 0]);
+  const names = ['failures_total', 'stored_bytes_total', 'last_full_backup_timestamp_seconds'];
+  expect(names.map((name) => metric(status, name))).toEqual([2, 200, Date.UTC(2026, 0, 1) / 1000]);
+});
+
+it('a continuous job is ready while it follows and stores, also in an idle cluster', () => {
+  const { status, time, backup } = job(true);
+  const stored = (bytes: number): void => status.observe({ type: 'stored', revision: 9, untilMs: time.ms, bytes });
+  stored(10);
+  expect([metric(status, 'ready'), metric(status, 'stored_until_timestamp_seconds')]).toEqual([0, 0]);
+  const changedMs = time.ms;
+  const steps = [
+    () => status.observe({ type: 'base', entry: backup() }),
+    () => status.observe({ type: 'state', state: 'following' }),
+    () => (time.ms += 3 * minute),
+    () => stored(0),
+    () => status.observe({ type: 'state', state: 'stalled' }),
+  ];
+  expect(steps.map((step) => (step(), metric(status, 'ready')))).toEqual([0, 1, 0, 1, 0]);
+  const names = ['stored_revision', 'last_change_timestamp_seconds', 'stored_until_timestamp_seconds'];
+  expect(names.map((name) => metric(status, name))).toEqual([9, changedMs / 1000, time.ms / 1000]);
+});

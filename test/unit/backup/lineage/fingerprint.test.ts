@@ -1,0 +1,204 @@
+// Which backups go on from one another: told by what is in them, since a cluster that was made anew has the id of the lost one.
+import { describe, expect, it } from 'vitest';
+import { crc32c } from '../../../../src/base/crc32c.ts';
+import { isFingerprint, type FingerprintedBackup, Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
+import { ModelStore } from '../../../support/model-store.ts';
+
+let marks = 0n;
+
+/** What is noted beside a backup of this store. The store gets the backup's mark. */
+function traced(store: ModelStore, history = 'h', sealed = false, unmarked = false): FingerprintedBackup {
+  const tracer = new Fingerprinter();
+  store.show(tracer);
+  const trace = tracer.trace(sealed);
+  expect(isFingerprint(trace)).toBe(true);
+  marks++;
+  if (!unmarked) store.grant(marks);
+  return { clusterId: 'c', history, revision: tracer.revision, trace, mark: marks.toString(16).padStart(16, '0'), unmarked };
+}
+
+function from(store: ModelStore, ...earlier: FingerprintedBackup[]): string | undefined {
+  const tracer = new Fingerprinter(earlier);
+  store.show(tracer);
+  return tracer.findPredecessor()?.history;
+}
+
+/** Some keys that stay, and one that changes all the time. */
+function used(writes = 50): ModelStore {
+  const store = new ModelStore();
+  for (let i = 0; i < 10; i++) store.put(`config/${i}`, String(i));
+  for (let i = 0; i < writes; i++) store.put('counter', String(i));
+  return store;
+}
+
+describe.each([false, true])('a later backup of the same store (encrypted: %s)', (sealed) => {
+  const changes: Readonly<Record<string, (store: ModelStore) => void>> = {
+    nothing: () => undefined,
+    'an election': (s) => s.elect(),
+    writes: (s) => {
+      for (let i = 0; i < 500; i++) s.put(`more/${i}`, 'x');
+    },
+    'a compaction': (s) => s.compact(),
+    'a compaction that removes the newest row': (s) => {
+      s.delete('config/1');
+      s.compact();
+    },
+    'all keys written anew': (s) => {
+      for (let i = 0; i < 10; i++) s.put(`config/${i}`, 'new');
+      s.put('counter', 'new');
+      s.compact();
+    },
+  };
+  it.each(Object.entries(changes))('goes on from it after %s', (_what, change) => {
+    const store = used();
+    const before = traced(store, 'h', sealed);
+    const slower = store.copy();
+    change(store);
+    expect(from(store, before)).toBe('h');
+    // Another machine was quicker, and its later backup is listed already.
+    expect(from(slower, before, traced(store, 'h', sealed))).toBe('h');
+    expect(from(used(40), before)).toBeUndefined();
+  });
+});
+
+describe('a member that went on alone, and had not had the last writes', () => {
+  /** The same keys are written again, and more often than before. */
+  const forced = (change: (store: ModelStore) => void): ModelStore => {
+    const store = used();
+    change(store);
+    for (let i = 0; i < 200; i++) store.put('counter', `new ${i}`);
+    return store;
+  };
+  const last = used(100);
+
+  it('does not go on from a backup that has them, also after a compaction', () => {
+    const store = forced((s) => s.force());
+    store.compact();
+    expect(from(store, traced(last))).toBeUndefined();
+    expect(from(store, traced(last), traced(store, 'new'))).toBe('new');
+  });
+
+  it('does not go on by the mark of an older backup', () => {
+    const store = used();
+    const old = traced(store);
+    const behind = store.copy();
+    store.put('only/here', '1');
+    const lost = traced(store);
+    behind.force();
+    for (let i = 0; i < 200; i++) behind.put('counter', `new ${i}`);
+    expect([from(behind, old), from(behind, old, lost)]).toEqual(['h', undefined]);
+  });
+
+  it('is told from a cluster whose members were replaced one by one, and from one with all writes', () => {
+    const replaced = used(100);
+    const before = traced(replaced);
+    const whole = replaced.copy();
+    replaced.members = ['d1', 'e1', 'f1'];
+    replaced.put('counter', 'new');
+    replaced.compact();
+    expect(from(replaced, before)).toBe('h');
+    whole.force();
+    expect(from(whole, before)).toBe('h');
+  });
+});
+
+it('without a mark or a checksum as proof, the same store begins a new history', () => {
+  const store = used();
+  const before = traced(store, 'h', false, true);
+  store.put('counter', 'new');
+  expect(from(store, before)).toBe('h');
+  store.compact();
+  expect(from(store, before)).toBeUndefined();
+});
+
+it('goes on by an older mark past a backup that got none, or whose mark came after the snapshot', () => {
+  const store = used();
+  const first = traced(store, 'h', true);
+  store.put('counter', 'new');
+  const concurrent = store.copy();
+  expect(from(concurrent, first, traced(store, 'h', true))).toBe('h');
+  const unmarked = traced(concurrent, 'h', true, true);
+  concurrent.elect();
+  expect(from(concurrent, first, unmarked)).toBe('h');
+});
+
+it('has the checksum that earlier versions computed in two parts', () => {
+  const value = Buffer.alloc(2000, 'row');
+  expect(crc32c(0, value)).toBe(crc32c(crc32c(0, value, 0, 512), value, 512));
+});
+
+it('a store of leases and locks goes on although none of its keys is left', () => {
+  const store = new ModelStore();
+  for (let i = 0; i < 40; i++) store.put(`lock/${i}`, '', true);
+  const before = traced(store);
+  for (let i = 0; i < 40; i++) store.delete(`lock/${i}`);
+  store.put('lock/next', '', true);
+  store.compact();
+  expect(from(store, before)).toBe('h');
+});
+
+describe('another history with the same id', () => {
+  it('is a cluster that was made anew, however far it went', () => {
+    const lost = traced(used());
+    expect(from(new ModelStore(), lost)).toBeUndefined();
+    const anew = new ModelStore();
+    for (let i = 0; i < 100; i++) anew.put('other', String(i));
+    expect(from(anew, lost)).toBeUndefined();
+    anew.compact();
+    expect(from(anew, lost)).toBeUndefined();
+    // The same keys by the same program, with other values.
+    const alike = new ModelStore();
+    for (let i = 0; i < 10; i++) alike.put(`config/${i}`, `other ${i}`);
+    for (let i = 0; i < 100; i++) alike.put('counter', String(i));
+    expect(from(alike, lost)).toBeUndefined();
+  });
+
+  it('is also one whose first key is the same by chance', () => {
+    const store = used(200);
+    const lost = traced(store);
+    const anew = new ModelStore();
+    anew.put('config/0', '0');
+    for (let i = 0; i < 300; i++) anew.put(`node/${i % 20}`, String(i));
+    anew.put('config/0', 'new');
+    anew.compact();
+    expect(from(anew, lost)).toBeUndefined();
+  });
+
+  it('is a cluster that was restored from an older backup', () => {
+    const store = used();
+    const old = store.copy();
+    for (let i = 0; i < 20; i++) store.put('counter', `later ${i}`);
+    const restored = old.restored();
+    for (let i = 0; i < 200; i++) restored.put('counter', `else ${i}`);
+    restored.compact();
+    expect(from(restored, traced(store), traced(old))).toBeUndefined();
+    expect(from(restored, traced(store), { ...traced(restored), history: 'restored' })).toBe('restored');
+  });
+
+  it('is a cluster that a member behind was forced to go on with alone', () => {
+    const store = used();
+    const behind = store.copy();
+    store.put('only/here', '1');
+    behind.elect();
+    expect(from(behind, traced(store))).toBeUndefined();
+    for (let i = 0; i < 5; i++) behind.put(`only/there/${i}`, '1');
+    expect(from(behind, traced(store))).toBeUndefined();
+  });
+});
+
+it('a mark that the run did not count on proves nothing, though it could not be revoked', () => {
+  const store = used();
+  const before = { ...traced(store), mark: '0000000000000a0a' };
+  const contained = (earlier: FingerprintedBackup): readonly FingerprintedBackup[] => {
+    const tracer = new Fingerprinter([earlier]);
+    store.show(tracer);
+    return tracer.contained();
+  };
+  store.grant(0xa0an);
+  expect(contained(before)).toHaveLength(1);
+  expect(contained({ ...before, unmarked: true, trace: { ...before.trace, content: 'none' } })).toEqual([]);
+});
+
+it('names beside an encrypted backup cannot be guessed', () => {
+  expect(traced(used(), 'h', true).trace).toEqual({ term: 2, index: 64, compacted: 0, below: 0, keys: '', tail: '3d.0' });
+});

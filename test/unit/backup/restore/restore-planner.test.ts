@@ -1,0 +1,84 @@
+// Which backup a restore begins with, when changes lead on from several.
+import { expect, it } from 'vitest';
+import type { Manifest } from '../../../../src/backup/catalog.ts';
+import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restore-planner.ts';
+import { choose } from '../../../support/restore-plans.ts';
+
+const minute = 60_000;
+const start = Date.UTC(2026, 5, 1);
+const entry = (name: string, revision: number, at: number, more: Partial<Manifest> = {}): Manifest =>
+  ({ name, revision, timeMs: start + at * minute, clusterId: 'c', history: 'h', ...more }) as Manifest;
+const changes = (line: string, from: number, to: number, at: number): { name: string; bytes: number; changedMs: number } => ({
+  name: formatSegmentName({ line, from, to, timeMs: start + at * minute }),
+  bytes: 1,
+  changedMs: 0,
+});
+const [a, b] = ['0000000a', '0000000b'] as const;
+
+/** Name and flags of the backup that is taken in place of the newest. */
+function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...entries: Manifest[]): string[] {
+  const graph = new RestoreGraph(entries, files);
+  const [{ base }] = planRestore(graph, { clusterId: '', atMs: at === undefined ? undefined : start + at * minute }, '');
+  const { revision } = graph.pathFrom(base);
+  return [base.name, revision > base.revision ? `--backup=${base.name} --revision=${revision}` : '--backup'];
+}
+
+it('begins with the backup whose changes go on, not with one that was made by hand since', () => {
+  const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
+  const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
+  for (const at of [undefined, 25, 80]) expect(taken(files, at, hand, first)).toEqual(['first', '--backup=first --revision=30']);
+  // The clock of the machine that follows the cluster is behind.
+  expect(taken([changes(a, 11, 20, 14)], undefined, hand, first)[0]).toBe('first');
+  expect(taken([changes(a, 11, 15, 14)], undefined, hand, first)).toEqual(['hand', '--backup']);
+  // The clock of the other machine was ahead.
+  const ahead = entry('ahead', 15, 99_999);
+  const latest = (nowMs = Infinity): string => choose({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
+  expect([latest(start + 71 * minute), latest()]).toEqual(['first', 'ahead']);
+  for (const other of [{ history: 'i' }, { corrupt: true }])
+    expect(taken(files, undefined, hand, entry('first', 10, 0, { line: a, ...other }))[0]).toBe('hand');
+});
+
+it('takes a sound backup in place of that of a corrupt member when its changes lead as far', () => {
+  const [corrupt, sound] = [entry('corrupt', 15, 20, { line: a, corrupt: true }), entry('sound', 10, 0, { line: a })];
+  const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
+  for (const at of [undefined, 25, 80]) {
+    expect(taken(files, at, corrupt, sound)[0]).toBe('sound');
+    expect(taken(files, at, { ...corrupt, line: undefined } as unknown as Manifest, sound)[0]).toBe('sound');
+  }
+  // Nothing else has its last changes.
+  expect(taken([changes(a, 11, 14, 10)], undefined, corrupt, sound)[0]).toBe('corrupt');
+});
+
+it('takes the changes of a run whose clock was wrong for a while', () => {
+  const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
+  const year = 366 * 24 * 60;
+  const now = start + 100 * minute;
+  const latest = (at: number | undefined, ...files: ReturnType<typeof changes>[]): string =>
+    choose(
+      { entries: [hand, first], problems: [] },
+      '',
+      { clusterId: '', nowMs: now, atMs: at === undefined ? undefined : start + at * minute },
+      files,
+    ).name;
+  for (const wrong of [year, -year])
+    for (const at of [undefined, 50, 80]) {
+      expect(latest(at, changes(a, 11, 12, wrong), changes(a, 13, 20, 40), changes(a, 21, 30, 70)), `${wrong} ${at}`).toBe('first');
+      expect(latest(at, changes(a, 11, 20, 40), changes(a, 21, 30, wrong)), `${wrong} ${at}`).toBe('first');
+    }
+});
+
+it('takes the line of the run that went on longest, and none that was lost before', () => {
+  const [second, first] = [entry('second', 12, 10, { line: b }), entry('first', 10, 0, { line: a })];
+  const files = [changes(b, 13, 20, 30), changes(a, 11, 40, 70)];
+  expect(taken(files, undefined, second, first)[0]).toBe('first');
+  expect(taken(files, 20, second, first)[0]).toBe('second');
+  expect(taken([changes(a, 11, 40, 9)], undefined, second, first)[0]).toBe('second');
+});
+
+it('takes the changes that went on after a backup without proof, which began a history of its own', () => {
+  const trace = (index: number): Partial<Manifest> => ({ trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' } });
+  const [hand, first] = [entry('hand', 15, 600, { history: 'i', ...trace(30) }), entry('first', 10, 0, { line: a, ...trace(20) })];
+  expect(taken([changes(a, 11, 40, 700)], undefined, hand, first)[0]).toBe('first');
+  expect(taken([changes(a, 11, 40, 599)], undefined, hand, first)[0]).toBe('hand');
+});

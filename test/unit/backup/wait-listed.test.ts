@@ -1,0 +1,22 @@
+import { expect, it } from 'vitest';
+import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
+import { waitUntilFilesListed } from '../../../src/backup/wait-listed.ts';
+
+/** A place whose list shows a file only after so many looks. */
+function slow(looks: number): Pick<BackupStorage, 'name' | 'list'> & { looked: number } {
+  const place = {
+    name: 'there',
+    looked: 0,
+    list: async () => (++place.looked > looks ? [{ name: 'a', bytes: 1, changedMs: 0 }] : []),
+  };
+  return place;
+}
+
+it('waits for a list that comes late, and not for ever', async () => {
+  const waits: number[] = [];
+  const wait = async (ms: number): Promise<unknown> => waits.push(ms);
+  const late = slow(3);
+  await waitUntilFilesListed(late as unknown as BackupStorage, ['a'], wait);
+  expect([late.looked, waits]).toEqual([4, [1000, 1000, 1000]]);
+  await expect(waitUntilFilesListed(slow(Infinity) as unknown as BackupStorage, ['a'], wait)).rejects.toThrow('there has a, but does not list it');
+});

@@ -1,0 +1,50 @@
+import { describe, expect, it } from 'vitest';
+import { CooperativeScheduler, type CooperativeTask } from '../../../src/base/cooperative-scheduler.ts';
+
+describe('long work', () => {
+  let now = 0;
+  const later: (() => void)[] = [];
+  const clock = { mono: () => now, defer: (fn: () => void) => void later.push(fn) };
+  const turn = (): void => {
+    for (const fn of later.splice(0)) fn();
+  };
+  const told: string[] = [];
+  /** Steps of 1 ms. */
+  function* work(name: string, steps: number, end: () => void = () => undefined): CooperativeTask {
+    for (let i = 0; i < steps; i++) {
+      now++;
+      told.push(name);
+      yield;
+    }
+    end();
+  }
+
+  it('goes on from turn to turn, one piece after the other, within one turn’s time', () => {
+    const turns = new CooperativeScheduler(clock, 3);
+    turns.run(work('a', 1, () => turns.run(work('b', 1))));
+    expect(told.splice(0)).toEqual(['a', 'b']);
+    turns.run(work('c', 4, () => turns.run(work('e', 1))));
+    turns.run(work('d', 1));
+    // 3 ms in all: c has had one.
+    expect(told.splice(0)).toEqual(['c']);
+    turn();
+    expect(told.splice(0)).toEqual(['c', 'c', 'c']);
+    turn();
+    expect(told.splice(0)).toEqual(['d', 'e']);
+    turn();
+    turn();
+    expect([told, later]).toEqual([[], []]);
+  });
+
+  it('has at least one step a turn, however long that takes, and ends with a close', () => {
+    const turns = new CooperativeScheduler(clock, 0);
+    turns.run(work('a', 3));
+    turn();
+    expect(told.splice(0)).toEqual(['a', 'a']);
+    turns.close();
+    turns.run(work('b', 1));
+    turn();
+    turn();
+    expect([told, later]).toEqual([[], []]);
+  });
+});

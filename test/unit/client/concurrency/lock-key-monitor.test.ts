@@ -1,0 +1,99 @@
+// The key of a lock that is held: watched from the start, also over compactions, and told lost for whatever reason it goes.
+import { getEventListeners } from 'node:events';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { Client } from '../../../../src/client/client.ts';
+import { LockKeyMonitor } from '../../../../src/client/concurrency/lock-key-monitor.ts';
+import type { Session } from '../../../../src/client/concurrency/session.ts';
+import { ScriptLayer } from '../script-layer.ts';
+
+let script: ScriptLayer<WatchRequest, WatchResponse>;
+let session: AbortController;
+let held: LockKeyMonitor;
+const key = Buffer.from('k');
+const answer = (message: MessageInit<WatchResponse>): void => script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
+const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(1);
+const compacted = async (): Promise<void> => {
+  answer({ watchId: 0, canceled: true, compactRevision: 20 });
+  await settled();
+};
+
+beforeEach(async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  script = new ScriptLayer();
+  session = new AbortController();
+  held = new LockKeyMonitor({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
+});
+afterEach(() => {
+  held.end();
+  vi.useRealTimers();
+});
+const watched = async (): Promise<AbortSignal> => {
+  const { lost } = held;
+  expect(held.lost).toBe(lost);
+  await settled();
+  expect(script.last.sent.map((m) => m.createRequest)).toMatchObject([{ key, startRevision: 8, filters: [0] }]);
+  answer({ header: { revision: 10 }, watchId: 0, created: true });
+  return lost;
+};
+
+it('a deletion is known when `lost` is first read', async () => {
+  await settled();
+  answer({ header: { revision: 10 }, watchId: 0, created: true });
+  answer({ header: { revision: 12 }, watchId: 0, events: [{ type: 1, kv: { key, modRevision: 12 } }] });
+  await settled();
+  expect(held.lost.aborted).toBe(true);
+});
+
+it('a deletion is told, and ends the watch', async () => {
+  const lost = await watched();
+  answer({ header: { revision: 11 }, watchId: 0 });
+  await settled();
+  expect(lost.aborted).toBe(false);
+  answer({ header: { revision: 12 }, watchId: 0, events: [{ type: 1, kv: { key, modRevision: 12 } }] });
+  await settled();
+  expect([String(lost.reason), script.last.cancelled]).toEqual(['LeaseExpiredError: the key of the lock was deleted', true]);
+  expect(getEventListeners(session.signal, 'abort')).toEqual([]);
+});
+
+it('a lost session is told with its reason, at once when it was lost before', async () => {
+  const lost = await watched();
+  const why = new Error('gone');
+  session.abort(why);
+  expect([lost.reason, script.last.cancelled]).toEqual([why, true]);
+  const late = new LockKeyMonitor({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
+  expect([late.lost.reason, script.asked.length]).toEqual([why, 1]);
+});
+
+it('a lock that is given up leaves nothing behind', async () => {
+  const lost = await watched();
+  held.end();
+  await settled();
+  expect([String(lost.reason), script.last.cancelled, vi.getTimerCount()]).toEqual(['LeaseExpiredError: the lock was given up', true, 0]);
+  expect(getEventListeners(session.signal, 'abort')).toEqual([]);
+});
+
+it('after a compaction the key is looked up, and watched from there on', async () => {
+  const lost = await watched();
+  script.answers.push({ header: { revision: 30 }, kvs: [{ key, createRevision: 7 }] });
+  await compacted();
+  expect([lost.aborted, script.called.length, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 1, 31]);
+  answer({ header: { revision: 31 }, watchId: 0, created: true });
+  // No answer: the watch asks once more.
+  script.answers.push(new Error('away'));
+  await compacted();
+  expect([lost.aborted, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 31]);
+  answer({ header: { revision: 31 }, watchId: 0, created: true });
+  // Another key of the same name is not ours.
+  script.answers.push({ header: { revision: 40 }, kvs: [{ key, createRevision: 33 }] });
+  await compacted();
+  expect(String(lost.reason)).toBe('LeaseExpiredError: the key of the lock was deleted');
+});
+
+it('a key that may not be watched is as good as lost', async () => {
+  const lost = await watched();
+  answer({ watchId: 0, canceled: true, cancelReason: 'no' });
+  await settled();
+  expect([String(lost.reason), script.called]).toEqual(['LeaseExpiredError: the key of the lock can no longer be watched', []]);
+});

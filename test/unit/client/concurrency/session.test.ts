@@ -1,0 +1,55 @@
+// The end of a session: its lease is given back while there is a connection, and runs out by itself without one.
+import { beforeEach, expect, it, vi } from 'vitest';
+import { errors, RpcError } from '../../../../src/api/status.ts';
+import { Client } from '../../../../src/client/client.ts';
+import { EtcdError, LeaseExpiredError } from '../../../../src/client/errors.ts';
+import { rethrowAsLeaseExpired, Session } from '../../../../src/client/concurrency/session.ts';
+import { ScriptLayer } from '../script-layer.ts';
+
+let script: ScriptLayer<object, object>;
+let client: Client;
+beforeEach(() => {
+  script = new ScriptLayer();
+  client = new Client(script.layer);
+});
+const made = async (): Promise<Session> => {
+  script.answers.push({ ID: 7n, TTL: 60 });
+  return Session.create(client);
+};
+const calls = (): string[] => script.called.map(({ method }) => method);
+
+it('of a client that is closed asks for nothing more', async () => {
+  const session = await made();
+  script.closed = true;
+  await session.close();
+  expect([session.lost.aborted, calls()]).toEqual([true, ['LeaseGrant']]);
+});
+
+it('is over in time, also for code that runs before the timers after a pause of the process', async () => {
+  const session = await made();
+  const told: string[] = [];
+  session.lost.addEventListener('abort', () => told.push('lost'));
+  const now = performance.now();
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(now + 59_000);
+  try {
+    expect(session.lost.aborted).toBe(false);
+    clock.mockReturnValue(now + 60_000);
+    expect([session.lost.aborted, told]).toEqual([true, ['lost']]);
+  } finally {
+    clock.mockRestore();
+    client.close();
+  }
+});
+
+it('a lease that is gone is no failure to who has given it up, any other reason is', async () => {
+  const gone = new EtcdError(new RpcError(errors.leaseNotFound), 'script');
+  const denied = new EtcdError(new RpcError(errors.permissionDenied), 'script');
+  const session = await made();
+  script.answers.push(gone, gone, denied);
+  await expect(session.close()).rejects.toBe(gone);
+  await session.close();
+  await expect(session.close()).rejects.toBe(denied);
+  expect(calls()).toEqual(['LeaseGrant', 'LeaseRevoke', 'LeaseRevoke', 'LeaseRevoke']);
+  expect(() => rethrowAsLeaseExpired(gone)).toThrow(LeaseExpiredError);
+  expect(() => rethrowAsLeaseExpired(denied)).toThrow(denied);
+});

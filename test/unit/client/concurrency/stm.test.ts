@@ -1,0 +1,112 @@
+// What a transactional function reads and writes, and the transaction that is made of it.
+import { beforeEach, expect, it, vi } from 'vitest';
+import { errors, RpcError } from '../../../../src/api/status.ts';
+import { Client } from '../../../../src/client/client.ts';
+import { EtcdError } from '../../../../src/client/errors.ts';
+import { stm } from '../../../../src/client/concurrency/stm.ts';
+import { ScriptLayer } from '../script-layer.ts';
+
+let script: ScriptLayer<object, object>;
+let client: Client;
+const b = (text: string): Buffer => Buffer.from(text);
+const pair = (key: string, value: string, modRevision: number): object => ({
+  header: { revision: 50 },
+  kvs: [{ key: b(key), value: b(value), modRevision }],
+});
+beforeEach(() => {
+  script = new ScriptLayer();
+  client = new Client(script.layer);
+});
+
+it('all reads are of one revision, each key is read once, and own writes are seen', async () => {
+  script.answers.push(pair('a', '1', 7), { header: { revision: 60 }, kvs: [] }, { succeeded: true });
+  const result = await stm(
+    client,
+    async (view) => {
+      const seen = [await view.get('a'), await view.get('a'), await view.getBytes('none')];
+      view.put('a', '2');
+      view.delete('gone');
+      return [...seen, await view.get('a'), await view.get('gone')];
+    },
+    { timeoutMs: 9 },
+  );
+  expect(result).toEqual(['1', '1', undefined, '2', undefined]);
+  expect(script.called.map(({ method, options }) => [method, options?.timeoutMs])).toEqual([
+    ['Range', 9],
+    ['Range', 9],
+    ['Txn', 9],
+  ]);
+  expect(script.called.slice(0, 2).map(({ request }) => (request as { revision: number }).revision)).toEqual([0, 50]);
+  expect(script.called[2]?.request).toMatchObject({
+    compare: [
+      { key: b('a'), target: 2, result: 0, modRevision: 7 },
+      { key: b('none'), target: 2, result: 0, modRevision: 0 },
+    ],
+    success: [{ requestPut: { key: b('a'), value: b('2') } }, { requestDeleteRange: { key: b('gone') } }],
+  });
+});
+
+it('one read alone is a whole by itself; two are compared', async () => {
+  script.answers.push({ kvs: [] });
+  await stm(client, (view) => view.get('a'));
+  expect(script.called.length).toBe(1);
+  script.answers.push({ kvs: [] }, { kvs: [] }, { succeeded: true });
+  await stm(client, async (view) => [await view.get('a'), await view.get('b')]);
+  expect(script.called.length).toBe(4);
+  script.answers.push({ succeeded: true });
+  await stm(client, async (view) => view.put('a', '1'));
+  expect(script.called.length).toBe(5);
+});
+
+it('what somebody else has changed is read anew, a thousand times at most', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  // Pauses are drawn: none at all here.
+  const random = vi.spyOn(Math, 'random').mockReturnValue(0);
+  let runs = 0;
+  const write = async (view: { put(key: string, value: string): void }): Promise<number> => {
+    view.put('a', '1');
+    return ++runs;
+  };
+  script.answers.push({ succeeded: false }, { succeeded: true });
+  const second = stm(client, write);
+  await vi.advanceTimersByTimeAsync(2000);
+  expect(await second).toBe(2);
+  runs = 0;
+  const never = expect(stm(client, write)).rejects.toThrow('gave up after too much contention');
+  await vi.advanceTimersByTimeAsync(2000);
+  await never;
+  expect(runs).toBe(1000);
+  random.mockRestore();
+  vi.useRealTimers();
+});
+
+it('begins anew when the revision that it reads is compacted', async () => {
+  const gone = new EtcdError(new RpcError(errors.compacted), 'script');
+  script.answers.push(pair('a', '1', 7), gone, pair('a', '2', 51), pair('b', '3', 52), { succeeded: true });
+  expect(await stm(client, async (view) => [await view.get('a'), await view.get('b')])).toEqual(['2', '3']);
+  script.answers.push(gone);
+  await expect(stm(client, () => client.get('a', { revision: 1 }))).rejects.toBe(gone);
+});
+
+it('the pause before another try grows, from two milliseconds to a hundred at most', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const random = vi.spyOn(Math, 'random').mockReturnValue(1);
+  const pauses = [2, 4, 8, 16, 32, 64, 100, 100];
+  script.answers.push(...pauses.map(() => ({ succeeded: false })), { succeeded: true });
+  let runs = 0;
+  const done = stm(client, async (view) => {
+    runs++;
+    view.put('a', '1');
+  });
+  await vi.advanceTimersByTimeAsync(0);
+  expect(runs).toBe(1);
+  for (const [i, ms] of pauses.entries()) {
+    await vi.advanceTimersByTimeAsync(ms - 1);
+    expect(runs).toBe(i + 1);
+    await vi.advanceTimersByTimeAsync(1);
+    expect(runs).toBe(i + 2);
+  }
+  await done;
+  random.mockRestore();
+  vi.useRealTimers();
+});

@@ -1,0 +1,86 @@
+// What is told of a cluster's health, at the borders from which something is worth a word.
+import { describe, expect, it } from 'vitest';
+import { diagnoseClusterHealth, type MemberOverview, type MemberStatus } from '../../../../src/client/health/cluster-health.ts';
+
+const MiB = 1024 * 1024;
+const fine: MemberStatus = {
+  version: '3.7.0',
+  storageVersion: '3.7.0',
+  dbSize: 10 * MiB,
+  dbSizeInUse: 9 * MiB,
+  quota: 2048 * MiB,
+  leader: 'a',
+  raftTerm: 2,
+  raftIndex: 10_000,
+  appliedIndex: 10_000,
+  errors: [],
+  tookMs: 1,
+};
+const line = (id: string, more: Partial<MemberOverview> = {}): MemberOverview => ({
+  id,
+  name: id,
+  peerUrls: ['http://p'],
+  clientUrls: ['http://c'],
+  learner: false,
+  status: fine,
+  ...more,
+});
+const away = (id: string, more: Partial<MemberOverview> = {}): MemberOverview => line(id, { status: undefined, unreachable: 'refused', ...more });
+const withStatus = (id: string, status: Partial<MemberStatus>): MemberOverview => line(id, { status: { ...fine, ...status } });
+const kinds = (members: readonly MemberOverview[], leader = 'a'): string[] =>
+  diagnoseClusterHealth(members, leader).map(({ kind, severe, member }) => `${kind}${member === undefined ? '' : ` ${member}`}${severe ? '!' : ''}`);
+
+describe('quorum', () => {
+  it.each<[string, MemberOverview[], string[]]>([
+    ['nothing of a sound cluster', [line('a'), line('b'), line('c')], []],
+    ['one of three away: no other may go', [line('a'), line('b'), away('c')], ['quorum-at-risk!', 'unreachable c!']],
+    ['one of five away: another may', [...'abcd'].map((id) => line(id)).concat(away('e')), ['unreachable e!']],
+    [
+      'two of five away',
+      [...'abc'].map((id) => line(id)).concat(away('d'), away('e')),
+      ['quorum-at-risk!', 'unreachable d!', 'unreachable e!'],
+    ],
+    ['one of four away: no other may go', [...'abc'].map((id) => line(id)).concat(away('d')), ['quorum-at-risk!', 'unreachable d!']],
+    ['a learner that is away has no vote', [line('a'), away('b', { learner: true })], ['unreachable b']],
+    ['a learner that is there is told', [line('a'), line('b', { learner: true })], ['learner b']],
+    ['a member that never started has no address', [line('a'), away('b', { clientUrls: [] })], ['quorum-at-risk!', 'unstarted b']],
+  ])('%s', (_, members, found) => expect(kinds(members)).toEqual(found));
+
+  it('a cluster without a leader is told so, whoever is away', () => {
+    expect(kinds([line('a'), away('b'), away('c')], '')).toEqual(['no-leader!', 'unreachable b!', 'unreachable c!']);
+    expect(diagnoseClusterHealth([away('b')], '')[1]?.detail).toBe('refused');
+  });
+});
+
+describe('members', () => {
+  it('of several versions are told, once and in order', () => {
+    const mixed = [withStatus('a', { version: '3.7.1' }), line('b'), line('c'), away('d', { learner: true })];
+    expect(diagnoseClusterHealth(mixed, 'a').filter((f) => f.kind === 'versions')).toEqual([
+      { kind: 'versions', severe: false, detail: '3.7.0, 3.7.1' },
+    ]);
+  });
+
+  it('are behind from more than 5000 entries on', () => {
+    const ahead = line('a');
+    expect(kinds([ahead, withStatus('b', { appliedIndex: 5000, raftIndex: 5000 })])).toEqual([]);
+    expect(diagnoseClusterHealth([ahead, withStatus('b', { appliedIndex: 4999 })], 'a')).toEqual([
+      { kind: 'lagging', severe: false, member: 'b', detail: '5001' },
+    ]);
+  });
+});
+
+describe('space', () => {
+  it.each<[string, Partial<MemberStatus>, object[]]>([
+    ['at 80 % of the quota', { dbSize: 80, quota: 100 }, []],
+    ['above 80 %', { dbSize: 81, quota: 100 }, [{ kind: 'quota-near', severe: false, member: 'a', detail: '81 %' }]],
+    ['all of it', { dbSize: 100, quota: 100 }, [{ kind: 'quota-near', severe: true, member: 'a', detail: '100 %' }]],
+    ['no quota', { dbSize: 100, quota: 0 }, []],
+    ['half empty, but small', { dbSize: 64 * MiB, dbSizeInUse: 0 }, []],
+    ['just half in use', { dbSize: 100 * MiB, dbSizeInUse: 50 * MiB }, []],
+    [
+      'less than half in use',
+      { dbSize: 1000 * MiB, dbSizeInUse: 495 * MiB },
+      [{ kind: 'fragmented', severe: false, member: 'a', detail: '51 %' }],
+    ],
+  ])('%s', (_, status, found) => expect(diagnoseClusterHealth([withStatus('a', status)], 'a')).toEqual(found));
+});

@@ -1,0 +1,235 @@
+// Who is there, judged by each kind of sign alone and by signs that contradict each other.
+import { expect, it } from 'vitest';
+import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Maintenance } from '../../../../src/api/gen/methods.ts';
+import type { PeerPortProbe } from '../../../../src/client/health/peer-port-probe.ts';
+import { ScrapedMetrics } from '../../../../src/client/health/metrics-text.ts';
+import { canCountOnForQuorum, type MemberPresence, classifyMembers } from '../../../../src/client/health/presence.ts';
+import { metricsIfSameMember, type Observation } from '../../../../src/client/health/observation.ts';
+import { faultTolerance, type QuorumParticipant } from '../../../../src/client/health/fault-tolerance.ts';
+import type { ProbeFailureKind } from '../../../../src/client/health/endpoint-probe.ts';
+import { computeClusterHealth } from '../../../../src/client/health/cluster-check.ts';
+
+const host = (id: number): string => `10.0.0.${id}`;
+const member = (id: number, more: Partial<Member> = {}): Member => ({
+  ID: BigInt(id),
+  name: `m${id}`,
+  peerURLs: [`http://${host(id)}:2380`],
+  clientURLs: [`http://${host(id)}:2379`],
+  isLearner: false,
+  ...more,
+});
+const at = (id: number): Pick<Observation, 'endpoint' | 'address'> => ({ endpoint: `${host(id)}:2379`, address: `http://${host(id)}:2379` });
+const metrics = (...lines: readonly string[]): ScrapedMetrics => new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
+const connected = (from: number, to: number, value: 0 | 1): string => `etcd_network_active_peers{Local="${from}",Remote="${to}"} ${value}`;
+
+function answers(id: number, leader = 1, ...lines: readonly string[]): Observation {
+  const { response } = Maintenance.status;
+  const status = response.decode(response.encode({ header: { memberId: BigInt(id) }, leader: BigInt(leader) }));
+  return { ...at(id), status, metrics: metrics(...lines) };
+}
+const trouble = (id: number, kind: ProbeFailureKind, ...lines: readonly string[]): Observation => ({
+  ...at(id),
+  trouble: { kind, text: kind },
+  ...(lines.length === 0 ? {} : { metrics: metrics(...lines) }),
+});
+const door = (id: number, is: PeerPortProbe['door']): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: is, why: is === 'open' ? '' : is });
+
+/** Of three members, the first of which serves: what the third one is. */
+const third = (signs: readonly Observation[], knocks: readonly PeerPortProbe[] = [], m: Partial<Member> = {}): MemberPresence | undefined =>
+  classifyMembers([member(1), member(2), member(3, m)], signs, knocks)[2];
+
+it.each<[string, readonly Observation[], readonly PeerPortProbe[], MemberPresence['presence'], takesPart: boolean | undefined]>([
+  ['an answer', [answers(3)], [], 'serves', true],
+  ['an answer without a leader', [answers(1), answers(3, 0)], [], 'cut-off', false],
+  ['a login that is refused', [trouble(3, 'login')], [], 'refuses', undefined],
+  ['a login that is refused, beside metrics with a leader', [trouble(3, 'login', 'etcd_server_has_leader 1')], [], 'refuses', true],
+  ['the same without a leader', [trouble(3, 'login', 'etcd_server_has_leader 0')], [], 'cut-off', false],
+  ['a certificate that is refused', [trouble(3, 'client-certificate')], [], 'refuses', undefined],
+  ['TLS where none was expected', [trouble(3, 'needs-tls')], [], 'refuses', undefined],
+  ['silence, but a peer that is connected with it', [answers(1, 1, connected(1, 3, 1)), trouble(3, 'silent')], [], 'unreachable', true],
+  ['silence, and a peer that has lost it', [answers(1, 1, connected(1, 3, 0)), trouble(3, 'silent')], [], 'gone', false],
+  [
+    'a peer that has lost everybody itself is no witness',
+    [answers(1, 1, connected(1, 3, 1)), answers(2, 0, connected(2, 3, 0)), trouble(3, 'refused')],
+    [],
+    'unreachable',
+    true,
+  ],
+  ['silence, but an open peer port', [trouble(3, 'silent')], [door(3, 'open')], 'unreachable', undefined],
+  ['an open peer port that no peer uses', [answers(1, 1, connected(1, 3, 0))], [door(3, 'open')], 'unknown', false],
+  ['both ports closed', [trouble(3, 'refused')], [door(3, 'closed')], 'gone', false],
+  ['silence at both ports', [trouble(3, 'silent')], [door(3, 'silent')], 'unknown', undefined],
+  ['silence at one of its peer URLs', [trouble(3, 'refused')], [door(3, 'closed'), door(3, 'silent')], 'unknown', undefined],
+  ['silence at both ports, and a peer that has lost it', [answers(1, 1, connected(1, 3, 0))], [door(3, 'silent')], 'gone', false],
+  ['names that nobody knows here', [trouble(3, 'unknown-name')], [door(3, 'unclear')], 'unknown', undefined],
+  ['a closed client port alone', [trouble(3, 'refused')], [door(3, 'unclear')], 'unknown', undefined],
+  [
+    'a process that hangs, which peers take for connected',
+    [answers(1, 1, connected(1, 3, 1)), { ...at(3), trouble: { kind: 'silent', text: '', hangs: true } }],
+    [],
+    'unknown',
+    undefined,
+  ],
+  ['nothing', [], [], 'unknown', undefined],
+])('%s', (_, signs, knocks, presence, takesPart) => {
+  expect(third(signs, knocks)).toMatchObject({ presence, takesPart, mayLive: presence !== 'gone' });
+});
+
+it('a learner that has lost its leader proves none, though it names that one for ever', () => {
+  const learner = (...lines: readonly string[]): Observation => {
+    const seen = answers(3, 2, ...lines);
+    return seen.status === undefined ? seen : { ...seen, status: { ...seen.status, isLearner: true } };
+  };
+  const members = [member(1), member(2), member(3, { isLearner: true })];
+  const leaderOf = (...signs: readonly Observation[]): bigint =>
+    computeClusterHealth(
+      members,
+      signs.map((s) => ({ ...s, given: false })),
+      [],
+    ).leader;
+  const apart = learner(connected(3, 1, 0), connected(3, 2, 0));
+  expect(leaderOf(answers(1, 0), trouble(2, 'refused'), apart)).toBe(0n);
+  expect(classifyMembers(members, [answers(1, 0), trouble(2, 'refused'), apart], [])[2]?.presence).toBe('cut-off');
+  // The former leader still runs, and has lost the majority.
+  expect(leaderOf(answers(2, 0), learner(connected(3, 2, 1)))).toBe(0n);
+  // The others lead where nobody reaches them from here.
+  expect(leaderOf(answers(1, 0), trouble(2, 'silent'), learner(connected(3, 2, 1)))).toBe(2n);
+  // Only the leader can open a connection.
+  expect(leaderOf(answers(2, 2, connected(2, 3, 1)), apart)).toBe(2n);
+  expect(classifyMembers(members, [answers(2, 2, connected(2, 3, 1)), apart], [])[2]?.presence).toBe('serves');
+});
+
+it('nobody relies on a member that is down, cut off or hangs', () => {
+  const hangs: Observation = { ...at(3), trouble: { kind: 'silent', text: '', hangs: true } };
+  for (const signs of [[hangs], [answers(3, 0)], [answers(1, 1, connected(1, 3, 0))]]) expect(canCountOnForQuorum(third(signs))).toBe(false);
+  for (const signs of [[], [answers(3)], [trouble(3, 'login')], [trouble(3, 'unknown-name')]]) expect(canCountOnForQuorum(third(signs))).toBe(true);
+});
+
+it('an address of this machine is not that of a member elsewhere', () => {
+  const local = { peerURLs: ['http://localhost:2380'], clientURLs: ['http://localhost:2379'] };
+  const closed = [{ url: 'http://localhost:2380', door: 'closed', why: 'refused' }] as const;
+  expect(third([], closed, local)?.presence).toBe('unknown');
+  expect(classifyMembers([member(3, local)], [], closed)[0]?.presence).toBe('gone');
+});
+
+it('a member is known by its metrics where it refuses the login, whatever address it was met at', () => {
+  const met = { ...trouble(9, 'login', 'etcd_server_id{server_id="3"} 1', 'etcd_server_has_leader 1') };
+  expect(third([met])).toMatchObject({ presence: 'refuses', takesPart: true });
+});
+
+it('behind a load balancer, status and metrics may come from two members: both run, and tell of the third', () => {
+  const metricsOf2 = ['etcd_server_id{server_id="2"} 1', 'etcd_server_has_leader 1', connected(2, 1, 1), connected(2, 3, 1)];
+  const one = { ...answers(1, 1, ...metricsOf2), endpoint: 'balancer', address: 'http://balancer' };
+  expect(classifyMembers([member(1), member(2), member(3)], [one], []).map((m) => m.takesPart)).toEqual([true, true, true]);
+  expect([metricsIfSameMember(one), metricsIfSameMember(answers(1))?.size]).toEqual([undefined, 0]);
+});
+
+it('behind a load balancer, one that is cut off is no witness against members that nobody here reaches', () => {
+  const metricsOf2 = ['etcd_server_id{server_id="2"} 1', 'etcd_server_has_leader 0', connected(2, 1, 0), connected(2, 3, 0)];
+  const one = { ...answers(1, 1, ...metricsOf2), endpoint: 'balancer', address: 'http://balancer' };
+  const found = classifyMembers([member(1), member(2), member(3)], [one], []);
+  expect(found.map((m) => [m.takesPart, m.mayLive])).toEqual([true, undefined, undefined].map((takesPart) => [takesPart, true]));
+});
+
+it('a member that is cut off is no witness against the others, also when nobody knows a leader', () => {
+  const alone = answers(1, 0, connected(1, 2, 1), connected(1, 3, 0));
+  const found = classifyMembers([member(1), member(2), member(3)], [alone, trouble(2, 'silent'), trouble(3, 'silent')], [door(3, 'silent')]);
+  expect(found.map((m) => [m.presence, m.takesPart])).toEqual([
+    ['cut-off', false],
+    ['unreachable', true],
+    ['unknown', undefined],
+  ]);
+  expect(classifyMembers([member(1), member(3)], [alone, trouble(3, 'refused')], [door(3, 'closed')])[1]?.presence).toBe('gone');
+});
+
+it('a member that was added and never started is not gone', () => {
+  expect(third([], [], { name: '', clientURLs: [] })).toMatchObject({ presence: 'unstarted', mayLive: false });
+  // It starts just now.
+  expect(third([answers(1, 1, connected(1, 3, 1))], [], { name: '', clientURLs: [] })?.presence).toBe('unreachable');
+});
+
+it('two members that reach each other only through the third cannot go on without it', () => {
+  const three = [member(1), member(2), member(3)];
+  const apartOf = (signs: readonly Observation[], later = signs) => classifyMembers(three, signs, [], later).map((m) => m.apartFrom);
+  const view = (id: number, leader: number, ...lines: readonly string[]): Observation => ({ ...answers(id, leader, ...lines), upMs: 60_000 });
+  const hub = view(3, 3, connected(3, 1, 1), connected(3, 2, 1));
+  const lost = [view(1, 3, connected(1, 3, 1), connected(1, 2, 0)), view(2, 3, connected(2, 3, 1), connected(2, 1, 0)), hub];
+  expect(apartOf(lost)).toEqual([[2n], [1n], undefined]);
+  expect(faultTolerance(classifyMembers(three, lost, []))).toBe(0);
+  // Members name only peers with which they were connected. Those that have just started may still connect.
+  const never = [view(1, 3, connected(1, 3, 1)), view(2, 3, connected(2, 3, 1)), hub];
+  expect(apartOf(never)).toEqual([[2n], [1n], undefined]);
+  expect(apartOf(never.map((s) => ({ ...s, upMs: 500 })))).toEqual([undefined, undefined, undefined]);
+  // One of them can open a connection, which is enough for both; or it came back; or nobody shows metrics.
+  const oneWay = [view(1, 3, connected(1, 3, 1), connected(1, 2, 0)), view(2, 3, connected(2, 3, 1), connected(2, 1, 1)), hub];
+  for (const found of [apartOf(oneWay), apartOf(lost, oneWay), apartOf([1, 2, 3].map((id) => ({ ...answers(id, 3), metrics: undefined })))])
+    expect(found).toEqual([undefined, undefined, undefined]);
+});
+
+it('what may fail follows from who reaches whom', () => {
+  const voters = (n: number, ...pairs: readonly (readonly [number, number])[]): QuorumParticipant[] =>
+    Array.from({ length: n }, (_, id) => ({
+      id: String(id),
+      learner: false,
+      takesPart: true,
+      apartFrom: pairs.filter(([a]) => a === id).map(([, b]) => String(b)),
+    }));
+  expect(faultTolerance(voters(3, [0, 1]))).toBe(0);
+  expect(faultTolerance(voters(3, [0, 1], [1, 2], [0, 2]))).toBe(-1);
+  // Each three of the five have one in the middle.
+  expect(faultTolerance(voters(5, [0, 1]))).toBe(2);
+  expect(faultTolerance(voters(5, [0, 1], [1, 2]))).toBe(1);
+  // A star: all others need the one in the middle.
+  expect(faultTolerance(voters(5, [1, 2], [1, 3], [1, 4], [2, 3], [2, 4], [3, 4]))).toBe(0);
+  expect(faultTolerance(voters(4, [0, 1]))).toBe(1);
+  expect(faultTolerance(voters(21, [0, 1]))).toBe(10);
+});
+
+it('voters of which nobody knows anything are no spare', () => {
+  const voter = (takesPart: boolean | undefined, learner = false) => ({ takesPart, learner });
+  expect(faultTolerance([voter(true)])).toBe(0);
+  expect(faultTolerance([voter(true), voter(true)])).toBe(0);
+  expect(faultTolerance([voter(true), voter(true), voter(true)])).toBe(1);
+  expect(faultTolerance([voter(true), voter(true), voter(undefined)])).toBe(0);
+  expect(faultTolerance([voter(true), voter(false), voter(false)])).toBe(-1);
+  expect(faultTolerance([voter(true), voter(true), voter(true), voter(true, true)])).toBe(1);
+});
+
+/** Members 1, the leader, and 2; the leader has received so many bytes from 2 and 3. */
+const withBytes = (from2: number, from3: number, leaderIsConnected: 0 | 1 = 1): Observation[] => [
+  answers(
+    1,
+    1,
+    'etcd_server_id{server_id="1"} 1',
+    'etcd_server_is_leader 1',
+    connected(1, 2, 1),
+    connected(1, 3, leaderIsConnected),
+    `etcd_network_peer_received_bytes_total{From="2"} ${from2}`,
+    `etcd_network_peer_received_bytes_total{From="3"} ${from3}`,
+  ),
+  answers(2, 1, connected(2, 1, 1), connected(2, 3, 1)),
+  trouble(3, 'silent'),
+];
+const healthBetween = (first: readonly Observation[], later: readonly Observation[]): ReturnType<typeof computeClusterHealth> =>
+  computeClusterHealth(
+    [member(1), member(2), member(3)],
+    first.map((s) => ({ ...s, given: true })),
+    [door(3, 'silent')],
+    later,
+  );
+
+it.each([1, 0] as const)('a member that the leader does not hear is missed, though peers report a connection (leader: %i)', (active) => {
+  const { members, spare } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
+  expect(spare).toBe(0);
+  expect(members[2]).toMatchObject({ presence: 'unknown', takesPart: false, mayLive: true });
+  expect(members.map((m) => m.apartFrom)).toEqual([undefined, undefined, undefined]);
+});
+
+it.each([
+  ['the leader hears it', withBytes(900, 900)],
+  ['the leader has heard nobody meanwhile', withBytes(100, 100)],
+  ['the leader does not answer again', withBytes(900, 100).slice(1)],
+])('a member that only its peers reach takes part when %s', (_, later) => {
+  expect(healthBetween(withBytes(100, 100), later)).toMatchObject({ spare: 1, members: [{}, {}, { presence: 'unreachable' }] });
+});

@@ -1,0 +1,42 @@
+// A loop that can be left while it waits, and keeps nothing on its caller's signal once it is over.
+import { getEventListeners } from 'node:events';
+import { expect, it } from 'vitest';
+import { interruptibleGenerator } from '../../../src/client/interruptible-generator.ts';
+
+type Loop = AsyncGenerator<number, void, void>;
+
+/** Gives 1, then waits for its signal. */
+async function* one(signal: AbortSignal): Loop {
+  yield 1;
+  await new Promise((resolve) => signal.addEventListener('abort', resolve));
+}
+
+it.each<[string, (loop: Loop, caller: AbortController) => Promise<unknown>]>([
+  ['return', (loop) => loop.return()],
+  ['throw', (loop) => expect(loop.throw(new Error('mine'))).rejects.toThrow('mine')],
+  ['dispose', async (loop) => (loop as unknown as AsyncDisposable)[Symbol.asyncDispose]()],
+  ['the signal', (_, caller) => Promise.resolve(caller.abort())],
+])('ends by %s, also a wait', async (_, leave) => {
+  const caller = new AbortController();
+  const listeners = (): number => getEventListeners(caller.signal, 'abort').length;
+  const loop = interruptibleGenerator(caller.signal, one);
+  expect([await loop.next(), listeners()]).toEqual([{ done: false, value: 1 }, 1]);
+  const waiting = loop.next();
+  await leave(loop, caller);
+  expect([await waiting, listeners()]).toEqual([{ done: true, value: undefined }, 0]);
+});
+
+it('ends by itself, or with a failure', async () => {
+  const caller = new AbortController();
+  const failure = new Error('no luck');
+  const loops = [
+    interruptibleGenerator<number>(caller.signal, async function* () {}),
+    interruptibleGenerator<number>(caller.signal, async function* () {
+      throw failure;
+    }),
+  ];
+  expect(getEventListeners(caller.signal, 'abort').length).toBe(2);
+  expect(await loops[0]?.next()).toEqual({ done: true, value: undefined });
+  await expect(loops[1]?.next()).rejects.toBe(failure);
+  expect(getEventListeners(caller.signal, 'abort')).toEqual([]);
+});

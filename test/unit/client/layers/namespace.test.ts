@@ -1,0 +1,186 @@
+// What goes under the prefix and what comes out from it, message by message.
+import { describe, expect, it } from 'vitest';
+import * as rpc from '../../../../src/api/gen/methods.ts';
+import type { MethodDef } from '../../../../src/api/gen/methods.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { Client } from '../../../../src/client/client.ts';
+import type { CallLayer } from '../../../../src/client/layers/layer.ts';
+import { NamespaceTranslator, withNamespace } from '../../../../src/client/layers/namespace.ts';
+import { ScriptLayer } from '../script-layer.ts';
+
+const b = (text: string): Buffer => Buffer.from(text);
+/** Bytes as text, at any depth. */
+const readable = (o: unknown): unknown =>
+  o instanceof Uint8Array
+    ? Buffer.from(o).toString('latin1')
+    : Array.isArray(o)
+      ? o.map(readable)
+      : typeof o === 'object' && o !== null
+        ? Object.fromEntries(Object.entries(o).map(([k, v]) => [k, readable(v)]))
+        : o;
+const inside = new NamespaceTranslator(b('p/'));
+const asked = <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): unknown =>
+  readable(inside.request(method as MethodDef<Req, never>, request));
+/** An answer as a member gives it, by way of the codec. */
+const told = <Req, Res>(method: MethodDef<Req, Res>, answer: MessageInit<Res>): unknown =>
+  inside.response(method, method.response.decode(method.response.encode(answer)));
+const pair = { key: b('p/k'), value: b('p/v') };
+const inner = { key: b('k'), value: b('p/v') };
+
+describe('requests', () => {
+  const range = { key: b('a'), rangeEnd: b('c') };
+  it.each<[string, unknown, unknown]>([
+    ['one key', asked(rpc.KV.range, { key: b('a'), limit: 3 }), { key: 'p/a', rangeEnd: '', limit: 3 }],
+    ['a range', asked(rpc.KV.range, range), { key: 'p/a', rangeEnd: 'p/c' }],
+    ['from a key on', asked(rpc.KV.range, { key: b('a'), rangeEnd: b('\0') }), { key: 'p/a', rangeEnd: 'p0' }],
+    ['an end of one other byte', asked(rpc.KV.range, { key: b('a'), rangeEnd: b('b') }), { key: 'p/a', rangeEnd: 'p/b' }],
+    ['an end that begins with zero', asked(rpc.KV.range, { key: b('\0'), rangeEnd: b('\0\0') }), { key: 'p/\0', rangeEnd: 'p/\0\0' }],
+    ['a streamed range', asked(rpc.KV.rangeStream, range), { key: 'p/a', rangeEnd: 'p/c' }],
+    ['a put', asked(rpc.KV.put, { key: b('a'), value: b('v') }), { key: 'p/a', value: 'v' }],
+    ['a deletion', asked(rpc.KV.deleteRange, { ...range, prevKv: true }), { key: 'p/a', rangeEnd: 'p/c', prevKv: true }],
+    ['a lock', asked(rpc.Lock.lock, { name: b('l'), lease: 1n }), { name: 'p/l', lease: 1n }],
+    ['an unlock', asked(rpc.Lock.unlock, { key: b('l/1') }), { key: 'p/l/1' }],
+    ['a candidacy', asked(rpc.Election.campaign, { name: b('e'), value: b('v') }), { name: 'p/e', value: 'v' }],
+    [
+      'a leader’s word',
+      asked(rpc.Election.proclaim, { leader: { name: b('e'), key: b('e/1'), rev: 4 }, value: b('v') }),
+      { leader: { name: 'p/e', key: 'p/e/1', rev: 4 }, value: 'v' },
+    ],
+    ['a resignation', asked(rpc.Election.resign, { leader: { name: b('e'), key: b('e/1') } }), { leader: { name: 'p/e', key: 'p/e/1' } }],
+    ['a resignation of nobody', asked(rpc.Election.resign, {}), { leader: undefined }],
+    ['a question for the leader', asked(rpc.Election.leader, { name: b('e') }), { name: 'p/e' }],
+    ['an observer', asked(rpc.Election.observe, { name: b('e') }), { name: 'p/e' }],
+    [
+      'a watch',
+      asked(rpc.Watch.watch, { createRequest: { key: b('a'), prevKv: true } }),
+      { createRequest: { key: 'p/a', rangeEnd: '', prevKv: true } },
+    ],
+    // As a member has it: the empty key of a watch is the lowest one.
+    [
+      'a watch of everything',
+      asked(rpc.Watch.watch, { createRequest: { rangeEnd: b('\0') } }),
+      { createRequest: { key: 'p/\0', rangeEnd: 'p0' } },
+    ],
+    ['a cancellation', asked(rpc.Watch.watch, { cancelRequest: { watchId: 3 } }), { cancelRequest: { watchId: 3 } }],
+    ['what has no keys', asked(rpc.Lease.leaseGrant, { TTL: 5 }), { TTL: 5 }],
+  ])('%s', (_, found, wanted) => expect(found).toEqual(wanted));
+
+  it('a transaction, at each place that has a key', () => {
+    const put = { requestPut: { key: b('a') } };
+    const txn = {
+      compare: [
+        { key: b('a'), version: 1 },
+        { key: b('a'), rangeEnd: b('c') },
+      ],
+      success: [{ requestRange: range }, put, { requestDeleteRange: range }],
+      failure: [{ requestTxn: { success: [put] } }],
+    };
+    expect(asked(rpc.KV.txn, txn)).toEqual({
+      compare: [
+        { key: 'p/a', rangeEnd: '', version: 1 },
+        { key: 'p/a', rangeEnd: 'p/c' },
+      ],
+      success: [
+        { requestRange: { key: 'p/a', rangeEnd: 'p/c' } },
+        { requestPut: { key: 'p/a' } },
+        { requestDeleteRange: { key: 'p/a', rangeEnd: 'p/c' } },
+      ],
+      failure: [{ requestTxn: { compare: [], success: [{ requestPut: { key: 'p/a' } }], failure: [] } }],
+    });
+    expect(asked(rpc.KV.txn, {})).toEqual({ compare: [], success: [], failure: [] });
+  });
+
+  it('without a key are refused, within a transaction too', () => {
+    for (const request of [{}, { key: b('') }]) {
+      for (const method of [rpc.KV.range, rpc.KV.rangeStream, rpc.KV.put, rpc.KV.deleteRange])
+        expect(() => asked(method as MethodDef<object, object>, request)).toThrow('key is not provided');
+      for (const op of [{ requestRange: request }, { requestPut: request }, { requestDeleteRange: request }])
+        expect(() => asked(rpc.KV.txn, { success: [op] })).toThrow('key is not provided');
+    }
+  });
+});
+
+describe('answers', () => {
+  const found = { responseRange: { kvs: [pair] } };
+  it.each<[string, unknown, unknown]>([
+    ['of a range', told(rpc.KV.range, { kvs: [pair, pair] }), { kvs: [inner, inner] }],
+    ['of a streamed range', told(rpc.KV.rangeStream, { rangeResponse: { kvs: [pair] } }), { rangeResponse: { kvs: [inner] } }],
+    ['of a streamed range without a part', told(rpc.KV.rangeStream, {}), {}],
+    ['of a put', told(rpc.KV.put, { prevKv: pair }), { prevKv: inner }],
+    ['of a put without one before', told(rpc.KV.put, {}), { prevKv: undefined }],
+    ['of a deletion', told(rpc.KV.deleteRange, { deleted: 1, prevKvs: [pair] }), { deleted: 1, prevKvs: [inner] }],
+    [
+      'of a transaction',
+      told(rpc.KV.txn, {
+        responses: [
+          found,
+          { responsePut: { prevKv: pair } },
+          { responseDeleteRange: { prevKvs: [pair] } },
+          { responseTxn: { responses: [found] } },
+        ],
+      }),
+      {
+        responses: [
+          { responseRange: { kvs: [inner] } },
+          { responsePut: { prevKv: inner } },
+          { responseDeleteRange: { prevKvs: [inner] } },
+          { responseTxn: { responses: [{ responseRange: { kvs: [inner] } }] } },
+        ],
+      },
+    ],
+    [
+      'of a watch',
+      told(rpc.Watch.watch, { events: [{ kv: pair, prevKv: pair }, { kv: pair }] }),
+      { events: [{ kv: inner, prevKv: inner }, { kv: inner }] },
+    ],
+    // Keys of a lease that lie elsewhere are nobody's business here.
+    ['of a lease', told(rpc.Lease.leaseTimeToLive, { keys: [b('p/a'), b('p'), b('q/a'), b('p/')] }), { keys: [b('a'), b('')] }],
+    ['of a lock', told(rpc.Lock.lock, { key: b('p/l/1') }), { key: b('l/1') }],
+    [
+      'of a candidacy',
+      told(rpc.Election.campaign, { leader: { name: b('p/e'), key: b('p/e/1') } }),
+      { leader: { name: b('e'), key: b('e/1') } },
+    ],
+    ['of a candidacy without a leader', told(rpc.Election.campaign, {}), { leader: undefined }],
+    ['for the leader', told(rpc.Election.leader, { kv: pair }), { kv: inner }],
+    ['of an observer', told(rpc.Election.observe, { kv: pair }), { kv: inner }],
+    ['without keys', told(rpc.Lease.leaseGrant, { TTL: 5 }), { TTL: 5 }],
+  ])('%s', (_, answer, wanted) => expect(answer).toMatchObject(wanted as object));
+});
+
+it('a call is changed on both ways', async () => {
+  const script = new ScriptLayer<object, object>();
+  script.answers.push({ kvs: [{ ...pair }] });
+  expect(await withNamespace(new Client(script.layer), 'p/').getOne('k', { timeoutMs: 5 })).toEqual(inner);
+  expect(readable(script.called)).toMatchObject([{ method: 'Range', request: { key: 'p/k' }, options: { timeoutMs: 5 } }]);
+});
+
+it('a stream is changed on both ways, and otherwise as the one below', async () => {
+  const script = new ScriptLayer<object, object>();
+  const outer = new Client(script.layer);
+  const layer: CallLayer = withNamespace(outer, 'p/').connection;
+  const { stream } = await layer.stream(rpc.Watch.watch, { timeoutMs: 5 });
+  expect(script.asked).toMatchObject([{ path: rpc.Watch.watch.path, options: { timeoutMs: 5 } }]);
+  const calls: string[] = [];
+  for (const name of ['halfClose', 'cancel', 'pause', 'resume'] as const) Object.assign(script.last, { [name]: () => calls.push(name) });
+  stream.send({ createRequest: { key: b('a') } });
+  expect(readable(script.last.sent)).toEqual([{ createRequest: { key: 'p/a', rangeEnd: '' } }]);
+  const got: unknown[] = [];
+  expect(stream.onMessage).toBeUndefined();
+  stream.onMessage = (m) => got.push(m);
+  expect(stream.onMessage).toBe(script.last.onMessage);
+  script.last.answer({ events: [{ kv: { ...pair } }] });
+  expect(got).toEqual([{ events: [{ kv: inner }] }]);
+  stream.onMessage = undefined;
+  expect(script.last.onMessage).toBeUndefined();
+  const ended = (): void => undefined;
+  stream.onEnd = ended;
+  expect([stream.onEnd, script.last.onEnd]).toEqual([ended, ended]);
+  stream.halfClose();
+  stream.pause();
+  stream.resume();
+  stream.cancel();
+  expect(calls).toEqual(['halfClose', 'pause', 'resume', 'cancel']);
+  // Every key is no namespace.
+  expect(withNamespace(outer, '')).toBe(outer);
+});

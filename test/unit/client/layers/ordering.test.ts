@@ -1,0 +1,56 @@
+// Reads that would go back in time are asked again, in the caller's own time.
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { Client } from '../../../../src/client/client.ts';
+import { OrderingLayer, OrderViolationError } from '../../../../src/client/layers/ordering.ts';
+import { ScriptLayer } from '../script-layer.ts';
+
+let script: ScriptLayer<object, object>;
+let layer: OrderingLayer;
+let client: Client;
+const revisions = (...all: number[]): number => script.answers.push(...all.map((revision) => ({ header: { revision }, kvs: [] })));
+
+beforeEach(async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  vi.advanceTimersByTime(10_000);
+  script = new ScriptLayer();
+  layer = new OrderingLayer(script.layer);
+  client = new Client(layer);
+  revisions(5);
+  await client.put('a', '1');
+  expect(layer.revision).toBe(5);
+});
+afterEach(() => vi.useRealTimers());
+
+it('after each round over the endpoints there is a pause of 20 ms, and each try has the time that is left', async () => {
+  revisions(4, 3, 6);
+  const read = client.get('a', { timeoutMs: 100 });
+  await vi.advanceTimersByTimeAsync(19);
+  expect(script.called.length).toBe(2);
+  await vi.advanceTimersByTimeAsync(1);
+  expect(script.called.length).toBe(3);
+  await vi.advanceTimersByTimeAsync(20);
+  expect((await read).header?.revision).toBe(6);
+  expect(script.called.map(({ options }) => options?.timeoutMs)).toEqual([undefined, 100, 80, 60]);
+  expect(layer.revision).toBe(6);
+});
+
+it('it is given up after five rounds, or with the signal', async () => {
+  revisions(4, 4, 4, 4, 4, 4);
+  const read = expect(client.get('a')).rejects.toBeInstanceOf(OrderViolationError);
+  await vi.advanceTimersByTimeAsync(1000);
+  await read;
+  expect([script.called.length, layer.revision]).toEqual([6, 5]);
+  const abort = new AbortController();
+  const ended = expect(client.get('a', { signal: abort.signal })).rejects.toThrow('context canceled');
+  await vi.advanceTimersByTimeAsync(1);
+  abort.abort();
+  await ended;
+});
+
+it('writes are never repeated, and what has no order is not looked at', async () => {
+  revisions(4, 3);
+  await client.put('a', '2');
+  await client.delete('a');
+  await client.members();
+  expect([script.called.length, layer.revision]).toEqual([4, 5]);
+});

@@ -1,0 +1,63 @@
+// Why a call got no answer, from the errors that Node, TLS and gRPC give.
+import { expect, it } from 'vitest';
+import { Code, errors, RpcError } from '../../../../src/api/status.ts';
+import { explainError } from '../../../../src/commands/cli/explain-error.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
+import { CommandError, ErrorHint } from '../../../../src/commands/process/exit.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
+
+const flags = new ParsedFlags(allGlobalFlags);
+flags.parse(['--endpoints=h:1', '--command-timeout=3s']);
+const inv = new CommandInvocation({ name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} }, { spec: clientRootCommand, parents: [] }, flags);
+
+const told = (code: Code, ...causes: string[]): string | undefined => {
+  const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
+  return explainError(new CommandError(1, 'x', { cause: new RpcError({ code, message: 'failed' }, { cause }) }), inv);
+};
+
+it.each([
+  ['connect ECONNREFUSED 127.0.0.1:1', 'nobody listens at h:1'],
+  ['getaddrinfo ENOTFOUND h', 'the name in h:1 is not known to DNS'],
+  ['getaddrinfo EAI_AGAIN h', 'the name in h:1 is not known to DNS'],
+  ['connect EHOSTUNREACH', 'no route to h:1'],
+  ['certificate has expired', 'the certificate of h:1 has expired'],
+  ['x509: certificate is valid for a, not b', 'is for another name'],
+  ['self-signed certificate', 'is not signed by a known CA: give --cacert'],
+  ['unable to verify the first certificate', 'is not signed by a known CA'],
+  ['wrong version number', 'h:1 does not speak TLS'],
+  ['tls: certificate required', 'h:1 wants a client certificate'],
+  ['read ECONNRESET', 'closed the connection before speaking HTTP/2'],
+  ['Protocol error', 'does not speak HTTP/2'],
+  ['connection timed out', 'no answer from h:1 within 3 s'],
+])('%s', (text, hint) => {
+  expect(told(Code.Unavailable, text)).toContain(hint);
+  // Also behind others.
+  expect(told(Code.Unavailable, 'outer', 'middle', text)).toContain(hint);
+});
+
+it('of several endpoints, only those are named that refused', () => {
+  const several = new ParsedFlags(allGlobalFlags);
+  several.parse(['--endpoints=a:1,b:2,c:3']);
+  const cause = new RpcError({ code: Code.Unavailable, message: 'failed' }, { cause: new Error('connect ECONNREFUSED 127.0.0.1:2') });
+  const hint = explainError(new CommandError(1, 'x', { cause }), new CommandInvocation(inv.program, { spec: clientRootCommand, parents: [] }, several));
+  expect(hint).toBe('nobody listens at 127.0.0.1:2: is the member running, and is this its client port?');
+});
+
+it('a learner refuses most calls', () => {
+  const cause = new RpcError(errors.notSupportedForLearner);
+  expect(explainError(new CommandError(1, 'x', { cause }), inv)).toContain('give the endpoint of another one');
+});
+
+it('by the code alone', () => {
+  expect(told(Code.DeadlineExceeded)).toContain('no answer from h:1 within 3 s');
+  expect(told(Code.Unimplemented)).toContain('an older version, or not an etcd');
+  expect(told(Code.Internal)).toBeUndefined();
+});
+
+it('what a tool says itself comes first; of other errors nothing is known', () => {
+  expect(explainError(new CommandError(1, 'x', { cause: new ErrorHint('try this') }), inv)).toBe('try this');
+  expect(explainError(new CommandError(1, 'x', { cause: new Error('y') }), inv)).toBeUndefined();
+  expect(explainError(new CommandError(1, 'x'), inv)).toBeUndefined();
+});

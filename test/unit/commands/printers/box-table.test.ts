@@ -1,0 +1,30 @@
+// Tables that are wider than the terminal.
+import { expect, it } from 'vitest';
+import { renderBoxTable, renderFittedBoxTable } from '../../../../src/commands/printers/box-table.ts';
+
+const header = ['endpoint', 'id', 'is learner', 'errors'];
+const rows = [
+  ['127.0.0.1:2379', '8e9e05c52164694d', 'false', ''],
+  ['127.0.0.1:22379', '91bc3c398fb3c146', 'false', ''],
+];
+const width = (text: string): number => Math.max(...text.split('\n').map((l) => l.length));
+
+it('stay as they are where there is room, or nobody looks', () => {
+  expect(renderFittedBoxTable(header, rows)).toBe(renderBoxTable(header, rows));
+  expect(renderFittedBoxTable(header, rows, 200)).toBe(renderBoxTable(header, rows));
+});
+
+it('lose what says nothing, are turned, and fall apart', () => {
+  const narrow = renderFittedBoxTable(header, rows, 40);
+  expect(narrow).toContain('ENDPOINT');
+  expect(narrow).not.toContain('LEARNER');
+  expect(width(narrow)).toBeLessThanOrEqual(40);
+  const many = ['endpoint', ...Array.from({ length: 9 }, (_, i) => `column ${i}`)];
+  const long = ['a', 'b'].map((name) => [name, ...Array.from({ length: 9 }, () => 'some value')]);
+  const turned = renderFittedBoxTable(many, long, 60);
+  expect(width(turned)).toBeLessThanOrEqual(60);
+  expect(turned.split('\n').find((l) => l.includes('ENDPOINT'))).toMatch(/ a .* b /);
+  const apart = renderFittedBoxTable(many, long, 30);
+  expect(width(apart)).toBeLessThanOrEqual(30);
+  expect(apart.match(/ENDPOINT/g)).toHaveLength(2);
+});

@@ -1,0 +1,31 @@
+// Whether the cluster has users is asked for again and again, and visitors do not wait for that.
+import { expect, it } from 'vitest';
+import { errors, RpcError } from '../../../src/api/status.ts';
+import type { Client } from '../../../src/client/client.ts';
+import { LoginVerifier } from '../../../src/console/login-verifier.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+
+it('visitors go on with the last answer while the cluster is silent, and by the members that they have found', async () => {
+  const clock = new FakeClock();
+  let answers = true;
+  const client = {
+    endpoints: ['dead:1'],
+    call(): Promise<never> {
+      const isReached = answers || this.endpoints.includes('alive:1');
+      return isReached ? Promise.reject(new RpcError(errors.userEmpty)) : new Promise(() => undefined);
+    },
+  };
+  const logins = new LoginVerifier(client as unknown as Client, clock);
+  expect(await logins.hasUsers()).toBe(true);
+  answers = false;
+  // The answer is too old.
+  clock.after(60_000, () => undefined);
+  await clock.run();
+  let found: boolean | undefined;
+  void logins.hasUsers().then((users) => (found = users));
+  await clock.run(() => found !== undefined);
+  expect(found).toBe(true);
+  expect(clock.mono()).toBeLessThan(61_000);
+  logins.follow(['alive:1']);
+  expect(client.endpoints).toEqual(['dead:1', 'alive:1']);
+});

@@ -1,0 +1,21 @@
+// Addresses of views and keys: as the page writes them, and as people do.
+import { expect, it, vi } from 'vitest';
+
+vi.stubGlobal('location', { hash: '', pathname: '/' });
+const { formatRouteHash, parseRouteHash } = await import('../../../../src/console/page/route.ts');
+
+it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79' }, undefined])('lead back to %j', (key) => {
+  expect(parseRouteHash(formatRouteHash({ view: 'keys', key }))).toEqual({ view: 'keys', key });
+});
+
+it.each([
+  ['', 'keys', undefined],
+  ['#cluster', 'cluster', undefined],
+  ['#nothing', 'keys', undefined],
+  ['#keys/config/app', 'keys', 'config/app'],
+  ['#keys//registry/pods', 'keys', '/registry/pods'],
+  ['#keys/50%', 'keys', '50%'],
+  ['#keys//50%', 'keys', '/50%'],
+])('%s is %s at %s', (hash, view, key) => {
+  expect(parseRouteHash(hash)).toEqual({ view, key });
+});

@@ -1,0 +1,169 @@
+// The tree against answers and changes that arrive in any order: it ends up showing what the store has.
+import fc from 'fast-check';
+import { beforeEach, expect, it } from 'vitest';
+import type { ConsoleResponse, FeedKeyChange, FeedMessage, PrefixListPage, JsonKeyRange, CurrentUserInfo } from '../../../../../src/console/protocol.ts';
+import { KeyTreeModel, type KeyTreeDataSource } from '../../../../../src/console/page/tree/tree-model.ts';
+import { nextTurn } from '../../../../support/wait.mjs';
+
+/** A store that keeps its past, so that an answer may be as old as it likes. */
+class Past {
+  readonly states: ReadonlySet<string>[] = [new Set()];
+
+  get revision(): number {
+    return this.states.length - 1;
+  }
+
+  keysAt(revision: number, { start, end }: JsonKeyRange): string[] {
+    return [...(this.states[revision] ?? [])]
+      .filter((key) => key >= (start as string) && (end === undefined || key < (end as string)))
+      .sort();
+  }
+
+  toggle(key: string): FeedKeyChange {
+    const keys = new Set(this.states.at(-1));
+    const type = keys.delete(key) ? 'delete' : 'put';
+    if (type === 'put') keys.add(key);
+    this.states.push(keys);
+    return { type, key, revision: this.revision, version: type === 'put' ? 1 : 0, lease: '', size: 0, preview: '' };
+  }
+}
+
+const me: CurrentUserInfo = {
+  user: '',
+  needsLogin: false,
+  readOnly: false,
+  admin: true,
+  roots: [{ start: '' }],
+  writable: [],
+  clusterId: '',
+  endpoints: [],
+  program: '',
+};
+
+let past: Past;
+/** Answers that the page waits for; each was right when it was asked for. */
+let answers: (() => void)[];
+
+let time: number;
+
+function later<T>(answer: T): Promise<T> {
+  return new Promise((resolve) => answers.push(() => resolve(answer)));
+}
+
+const source: KeyTreeDataSource = {
+  folder({ within, prefix }): Promise<PrefixListPage> {
+    const { revision } = past;
+    const names = past.keysAt(revision, within).map((key) => {
+      const cut = key.indexOf('/', (prefix as string).length);
+      return cut < 0 ? key : key.slice(0, cut + 1);
+    });
+    return later({ revision, entries: [...new Set(names)].map((key) => (key.endsWith('/') ? { key, folder: true } : { key })) });
+  },
+  counts({ ranges }): Promise<ConsoleResponse<'counts'>> {
+    const { revision } = past;
+    return later({ counts: ranges.map((range) => ({ keys: past.keysAt(revision, range).length, revision })) });
+  },
+  beforeDrawing: queueMicrotask,
+  now: () => time,
+};
+
+beforeEach(() => {
+  past = new Past();
+  answers = [];
+  time = 0;
+});
+
+const line = (changes: readonly FeedKeyChange[], more: Partial<FeedMessage> = {}): FeedMessage => ({
+  revision: past.revision,
+  changes,
+  skipped: 0,
+  ...more,
+});
+/** Answers everything that is asked, and what is asked then. */
+async function answerAll(model: KeyTreeModel): Promise<void> {
+  for (let quiet = 0; quiet < 3; quiet++) {
+    if (answers.length > 0) quiet = 0;
+    for (const answer of answers.splice(0)) answer();
+    await nextTurn();
+    look(model);
+    await nextTurn();
+  }
+}
+/** What the view asks for when it draws all rows. */
+function look(model: KeyTreeModel): void {
+  void model.count(model.rows.flatMap((r) => (r.kind === 'node' ? [r.node] : [])));
+  model.refresh(model.rows);
+}
+const shown = (model: KeyTreeModel): unknown[] =>
+  model.rows.flatMap(({ kind, node }) => (kind === 'node' && node.parent !== undefined ? [[node.key, node.count]] : []));
+
+it('a change that is older than the answer changes nothing', async () => {
+  past.toggle('team/keep');
+  past.toggle('team/tmp');
+  const late = past.toggle('team/tmp');
+  const model = new KeyTreeModel(me, '/', source);
+  await answerAll(model);
+  model.applyFeedMessage(line([late]));
+  await answerAll(model);
+  expect(shown(model)).toEqual([
+    ['team/', 1],
+    ['team/keep', undefined],
+  ]);
+});
+
+it('a folder of which a role allows a part is opened for this part', async () => {
+  for (const key of ['team/a', 'team/b', 'team/z']) past.toggle(key);
+  const model = new KeyTreeModel({ ...me, roots: [{ start: 'team/a', end: 'team/c' }] }, '/', source);
+  await answerAll(model);
+  expect(shown(model)).toEqual([
+    ['team/', 2],
+    ['team/a', undefined],
+    ['team/b', undefined],
+  ]);
+});
+
+it('shows what there is, whatever comes first', async () => {
+  const key = fc.constantFrom('a', 'b/1', 'b/2', 'c/1', 'd');
+  const step = fc.oneof(
+    { weight: 4, arbitrary: fc.record({ what: fc.constant('write' as const), key }) },
+    { weight: 2, arbitrary: fc.record({ what: fc.constantFrom('tell' as const, 'answer' as const, 'look' as const) }) },
+  );
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+      past = new Past();
+      answers = [];
+      const model = new KeyTreeModel(me, '/', source);
+      let untold: FeedKeyChange[] = [];
+      const tell = (): void => model.applyFeedMessage(line(untold.splice(0)));
+      for (const one of steps) {
+        if (one.what === 'write') untold.push(past.toggle(one.key));
+        else if (one.what === 'tell') tell();
+        else if (one.what === 'answer') answers.shift()?.();
+        else look(model);
+        await nextTurn();
+      }
+      tell();
+      untold = [];
+      await answerAll(model);
+      for (const { node } of model.rows) void model.open(node);
+      await answerAll(model);
+      const keys = past.keysAt(past.revision, { start: '' });
+      const leaves = model.rows.flatMap(({ kind, node }) => (kind === 'node' && !node.folder ? [node.key] : []));
+      expect(leaves).toEqual(keys);
+      for (const { node } of model.rows) if (node.folder) expect(node.count).toBe(past.keysAt(past.revision, node.within).length);
+    }),
+    { seed: 38, numRuns: 200 },
+  );
+});
+
+it('reads again what it was not told', async () => {
+  past.toggle('a');
+  const model = new KeyTreeModel(me, '/', source);
+  await answerAll(model);
+  past.toggle('a');
+  past.toggle('b');
+  time = 1e9;
+  model.applyFeedMessage(line([], { skipped: 2 }));
+  await answerAll(model);
+  expect(shown(model)).toEqual([['b', undefined]]);
+});

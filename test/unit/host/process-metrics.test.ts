@@ -1,0 +1,83 @@
+// What a member tells of its process, held against what Node knows by other ways.
+import { closeSync, openSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { processMetricReaders } from '../../../src/host/process-metrics.ts';
+import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
+import { sleep, until } from '../../support/wait.mjs';
+
+/** Keeps the event loop from everything else. */
+function block(ms: number): void {
+  const end = performance.now() + ms;
+  while (performance.now() < end);
+}
+
+describe('the process', () => {
+  it('has its memory in bytes', () => {
+    const { rss } = process.memoryUsage();
+    expect(processMetricReaders.residentBytes() / rss).toBeGreaterThan(0.5);
+    expect(processMetricReaders.residentBytes() / rss).toBeLessThan(2);
+    expect(processMetricReaders.virtualBytes()).toBeGreaterThan(processMetricReaders.residentBytes());
+    expect(processMetricReaders.virtualBytesMax()).toBeGreaterThan(processMetricReaders.virtualBytes());
+  });
+
+  it('has its time in seconds', () => {
+    const before = processMetricReaders.cpuSeconds();
+    const { user, system } = process.cpuUsage();
+    expect(before).toBeCloseTo((user + system) / 1e6, 0);
+    expect(Math.abs(processMetricReaders.startSeconds() - performance.timeOrigin / 1000)).toBeLessThan(0.011);
+  });
+
+  it('counts the files that it has open', async () => {
+    // Others of this process may open and close files meanwhile.
+    await until('five more', () => {
+      const before = processMetricReaders.openFds();
+      const fds = Array.from({ length: 5 }, () => openSync('/dev/null', 'r'));
+      const more = processMetricReaders.openFds() - before;
+      for (const fd of fds) closeSync(fd);
+      return more === 5;
+    });
+    expect(processMetricReaders.maxFds()).toBeGreaterThan(processMetricReaders.openFds());
+    expect(processMetricReaders.threads()).toBeGreaterThan(1);
+  });
+});
+
+it('the event loop tells how late it runs and how busy it is, since the last look', async () => {
+  const figures = startRuntimeMetrics();
+  expect(figures.loopDelay()).toMatchObject({
+    count: 0,
+    sum: 0,
+    quantiles: [
+      [0.5, 0],
+      [0.9, 0],
+      [0.99, 0],
+      [1, 0],
+    ],
+  });
+  // What runs late is seen between two looks of the measuring, each 20 ms.
+  const looks = (): Promise<void> => sleep(50);
+  let latest = 0;
+  await until('a stall to show', async () => {
+    await looks();
+    block(200);
+    await looks();
+    const { count, sum, quantiles } = figures.loopDelay();
+    latest = quantiles.at(-1)?.[1] ?? 0;
+    expect(sum).toBeLessThanOrEqual(count * latest + 0.001);
+    return latest > 0.1;
+  });
+  // Seconds, not their thousandths.
+  expect(latest).toBeLessThan(30);
+  figures.loopUtilization();
+  block(50);
+  expect(figures.loopUtilization()).toBeGreaterThan(0.5);
+  // What is thrown away at once counts, too.
+  const before = figures.allocated();
+  let kept: unknown;
+  for (let i = 0; i < 1_000_000; i++) kept = [i, kept === undefined];
+  await until('allocations to show', async () => {
+    await looks();
+    return figures.allocated() - before > 10e6;
+  });
+  const { used, total, limit } = figures.heap();
+  expect([used > 1e6, used <= total, total < limit]).toEqual([true, true, true]);
+});

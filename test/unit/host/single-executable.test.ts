@@ -1,0 +1,11 @@
+// Runtimes other than Node lack the module that knows of single executables.
+import { afterEach, expect, it, vi } from 'vitest';
+import { readEmbeddedAsset } from '../../../src/host/single-executable.ts';
+
+afterEach(() => vi.restoreAllMocks());
+
+it('carries nothing outside a single executable, nor where there can be none', () => {
+  expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
+  vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined as never);
+  expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
+});

@@ -1,0 +1,64 @@
+// Lists of revoked certificates, put together by hand: every field that may be absent, and what is no list.
+import { describe, expect, it } from 'vitest';
+import { normalizeCertSerial, parseRevokedSerials } from '../../../../src/host/tls/crl.ts';
+
+const der = (tag: number, ...inner: (Buffer | readonly number[])[]): Buffer => {
+  const content = Buffer.concat(inner.map((i) => Buffer.from(i as Buffer)));
+  return Buffer.concat([
+    Buffer.from(content.length < 128 ? [tag, content.length] : [tag, 0x82, content.length >> 8, content.length & 255]),
+    content,
+  ]);
+};
+const [sequence, integer, utc, general, bits] = [0x30, 0x02, 0x17, 0x18, 0x03];
+const version = der(integer, [1]);
+const algorithm = der(sequence);
+const issuer = der(sequence);
+const time = der(utc, Buffer.from('260101000000Z'));
+const later = der(general, Buffer.from('20260201000000Z'));
+const signature = der(bits, [0]);
+const entry = (...serial: number[]): Buffer => der(sequence, der(integer, serial), time);
+const list = (...fields: Buffer[]): Buffer => der(sequence, der(sequence, ...fields), algorithm, signature);
+const serials = (file: Buffer): string[] => [...parseRevokedSerials(file)];
+
+describe('a list', () => {
+  it.each<[string, Buffer[], string[]]>([
+    ['with all fields', [version, algorithm, issuer, time, later, der(sequence, entry(0x0a, 1), entry(5))], ['A01', '5']],
+    ['without version and next update', [algorithm, issuer, time, der(sequence, entry(0, 0xff))], ['FF']],
+    ['that revokes nothing', [version, algorithm, issuer, later, time], []],
+    ['with extensions alone behind', [version, algorithm, issuer, time, der(0xa0, der(sequence))], []],
+  ])('%s', (_, fields, found) => expect(serials(list(...fields))).toEqual(found));
+
+  it('may be PEM, with text around', () => {
+    const file = list(algorithm, issuer, time, der(sequence, entry(7)));
+    const pem = `text\n-----BEGIN X509 CRL-----\n${file.toString('base64')}\n-----END X509 CRL-----\n`;
+    expect(serials(Buffer.from(pem))).toEqual(['7']);
+  });
+
+  it('of many is read to its end', () => {
+    const entries = Array.from({ length: 100 }, (_, i) => entry(1, i));
+    expect(serials(list(algorithm, issuer, time, der(sequence, ...entries))).length).toBe(100);
+  });
+});
+
+const good = [algorithm, issuer, time];
+it.each<[string, Buffer]>([
+  ['nothing', Buffer.alloc(0)],
+  ['text', Buffer.from('no list')],
+  ['something behind it', Buffer.concat([list(...good), Buffer.from([5, 0])])],
+  ['another kind of value', der(0x31, der(sequence, ...good), algorithm, signature)],
+  ['no body', der(sequence, version, algorithm, signature)],
+  ['no algorithm', der(sequence, der(sequence, ...good), version, signature)],
+  ['no signature', der(sequence, der(sequence, ...good), algorithm)],
+  ['no inner algorithm', list(version, time, issuer, time)],
+  ['no issuer', list(algorithm, time, time)],
+  ['no time', list(algorithm, issuer, algorithm)],
+  ['an entry that is none', list(...good, der(sequence, version))],
+  ['an entry without a number', list(...good, der(sequence, der(sequence, time)))],
+  ['an empty number', list(...good, der(sequence, der(sequence, der(integer))))],
+  ['an entry that is cut off', list(...good, der(sequence, [sequence, 9, 1]))],
+  ['more than 16 MiB', Buffer.concat([list(...good), Buffer.alloc(16 * 1024 * 1024)])],
+])('%s is refused', (_, file) => expect(() => parseRevokedSerials(file)).toThrow('x509: malformed crl'));
+
+it('serial numbers are compared without their zeros', () => {
+  expect(['00ab', '0', '000', '10'].map(normalizeCertSerial)).toEqual(['AB', '0', '0', '10']);
+});

@@ -1,0 +1,743 @@
+// Borders of what `doctor` has something against: one fact at a time, on a cluster that is well otherwise.
+import { describe, expect, it } from 'vitest';
+import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
+import type { Member, StatusResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import type { PeerPortProbe } from '../../../../src/client/health/peer-port-probe.ts';
+import { ScrapedMetrics } from '../../../../src/client/health/metrics-text.ts';
+import type { DoctorFinding } from '../../../../src/ops/doctor/rule-context.ts';
+import type { ProbeFailure, EndpointProbe } from '../../../../src/client/health/endpoint-probe.ts';
+import type { DoctorFacts } from '../../../../src/ops/doctor/facts.ts';
+import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
+
+const hourMs = 3_600_000;
+const nowMs = Date.UTC(2026, 0, 1);
+const host = (i: number): string => `10.0.0.${i}`;
+
+function statusOf(id: number, more: MessageInit<StatusResponse> = {}): StatusResponse {
+  const { response } = Maintenance.status;
+  const { header, ...rest } = more;
+  const about = { version: '3.7.1', storageVersion: '3.7.0', leader: 1n, dbSize: 1000, dbSizeInUse: 1000, dbSizeQuota: 1e9 };
+  return response.decode(
+    response.encode({ ...about, ...rest, header: { clusterId: 7n, memberId: BigInt(id), revision: 1000, ...header } }),
+  );
+}
+
+function visitOf(id: number, more: Partial<EndpointProbe> = {}, status: MessageInit<StatusResponse> = {}): EndpointProbe {
+  const endpoint = `${host(id)}:2379`;
+  return {
+    endpoint,
+    address: `http://${endpoint}`,
+    host: host(id),
+    secure: false,
+    given: true,
+    status: statusOf(id, status),
+    clockAheadMs: 0,
+    ...more,
+  };
+}
+
+function membersOf(...list: readonly MessageInit<Member>[]): readonly Member[] {
+  const { response } = Cluster.memberList;
+  const members = list.map((m, i) => ({
+    ID: BigInt(i + 1),
+    name: `m${i + 1}`,
+    peerURLs: [`http://${host(i + 1)}:2380`],
+    clientURLs: [`http://${host(i + 1)}:2379`],
+    ...m,
+  }));
+  return response.decode(response.encode({ members })).members;
+}
+
+const well: DoctorFacts = {
+  nowMs,
+  visits: [visitOf(1), visitOf(2), visitOf(3)],
+  members: membersOf({}, {}, {}),
+  alarms: [],
+  authEnabled: true,
+  users: 0,
+  sendsPassword: false,
+  hashes: [],
+  unknownPeers: [],
+  unseen: [],
+};
+const report = (facts: Partial<DoctorFacts>) => diagnoseCluster({ ...well, ...facts }, 'tsetcd');
+const findings = (facts: Partial<DoctorFacts>): readonly DoctorFinding[] => report(facts).findings;
+const said = (facts: Partial<DoctorFacts>): string[] => findings(facts).map((f) => `${f.severity} ${f.id}: ${f.what}`);
+
+it('three members that are well may lose one', () => {
+  expect(report({})).toEqual({ verdict: 'healthy', members: 3, spare: 1, findings: [], unseen: [] });
+});
+
+it('two members that reach each other only through the third: it may not fail, and both URLs are named', () => {
+  const visit = (id: number, ...peers: readonly (readonly [to: number, is: 0 | 1])[]): EndpointProbe =>
+    visitOf(
+      id,
+      { metrics: new ScrapedMetrics(peers.map(([to, is]) => `etcd_network_active_peers{Local="${id}",Remote="${to}"} ${is}\n`).join('')) },
+      { leader: 3n },
+    );
+  const visits = [visit(1, [2, 0], [3, 1]), visit(2, [1, 0], [3, 1]), visit(3, [1, 1], [2, 1])];
+  const found = report({ visits });
+  expect([found.verdict, found.spare, found.findings.map((f) => `${f.id}: ${f.what}`)]).toEqual([
+    'warning',
+    0,
+    [
+      'apart: m1 (http://10.0.0.1:2380) and m2 (http://10.0.0.2:2380) have no connection with each other: without m3, nothing can be written',
+    ],
+  ]);
+  expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
+  // With its vote, a learner would only make the third one more important.
+  const withLearner = report({ visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
+  expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(/^first let it reach all other members/);
+});
+
+describe('figures of a member', () => {
+  const metricsOf = (...lines: string[]): ScrapedMetrics => new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
+  const withMetrics = (...lines: string[]): Partial<DoctorFacts> => ({
+    visits: [visitOf(1, { metrics: metricsOf(...lines) }), visitOf(2), visitOf(3)],
+  });
+  /** Of `total` durations, how many took longer than the border. */
+  const durations = (name: string, border: number, slower: number, total: number): string[] => [
+    `${name}_bucket{le="${border}"} ${total - slower}`,
+    `${name}_bucket{le="${border * 4}"} ${total}`,
+    `${name}_bucket{le="+Inf"} ${total}`,
+    `${name}_count ${total}`,
+  ];
+
+  it.each([
+    ['etcd_disk_wal_fsync_duration_seconds', 'slow-disk', 0.1, 1],
+    ['etcd_disk_backend_commit_duration_seconds', 'slow-commits', 0.25, 2.5],
+  ])('%s: only what was slow just now', (name, id, warning, critical) => {
+    const found = (border: number, slower: number, total: number): string[] => {
+      // Half of all were slow in former days.
+      const before = metricsOf(...durations(name, border, 500, 1000));
+      const metrics = metricsOf(...durations(name, border, 500 + slower, 1000 + total));
+      return findings({ paces: [{ member: 1n, before, metrics }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
+    };
+    expect(found(warning, 0, 0)).toEqual([]);
+    expect(found(warning, 0, 50)).toEqual([]);
+    expect(found(warning, 3, 300)).toEqual([]);
+    expect(found(warning, 3, 299)).toEqual([`warning ${id} 1`]);
+    expect(found(critical, 3, 3)).toEqual([`critical ${id} 1`]);
+    // A single one is an accident, unless it took a second.
+    expect(found(warning, 1, 1)).toEqual([]);
+    expect(found(critical, 1, 1)).toEqual([`critical ${id} 1`]);
+  });
+
+  it('the way to the others, which is twice as long for a follower', () => {
+    const found = (member: bigint, majorityMs: number): string[] =>
+      findings({ paces: [{ member, majorityMs }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
+    expect([found(1n, 150), found(1n, 151), found(1n, 1001)]).toEqual([[], ['warning slow-network 1'], ['critical slow-network 1']]);
+    expect([found(2n, 300), found(2n, 302)]).toEqual([[], ['warning slow-network 2']]);
+  });
+
+  const started = (hours: number): string => `process_start_time_seconds ${(nowMs - hours * hourMs) / 1000}`;
+  it.each([
+    ['etcd_server_leader_changes_seen_total', 4, 1, []],
+    ['etcd_server_leader_changes_seen_total', 5, 5, []],
+    ['etcd_server_leader_changes_seen_total', 5, 4, ['warning leader-changes: m1 has seen the leader change 5 times in 4.0 hours']],
+    ['etcd_server_leader_changes_seen_total', 25, 24, ['warning leader-changes: m1 has seen the leader change 25 times in 24.0 hours']],
+    ['etcd_server_leader_changes_seen_total', 500, 25, []],
+    ['etcd_server_heartbeat_send_failures_total', 50_000, 48, []],
+    ['etcd_server_heartbeat_send_failures_total', 19, 0.1, []],
+    ['etcd_server_heartbeat_send_failures_total', 60, 1, []],
+    [
+      'etcd_server_heartbeat_send_failures_total',
+      61,
+      1,
+      ['warning late-heartbeats: m1 has sent its heartbeats late 61 times in 1.0 hours'],
+    ],
+    [
+      'etcd_server_heartbeat_send_failures_total',
+      20,
+      0.1,
+      ['warning late-heartbeats: m1 has sent its heartbeats late 20 times in 6 minutes'],
+    ],
+  ])('%s: %d in %d hours', (name, times, hours, what) => {
+    expect(said(withMetrics(`${name} ${times}`, started(hours)))).toEqual(what);
+  });
+
+  it.each([
+    ['etcd_server_leader_changes_seen_total', 'leader-changes: m1 has seen the leader change 2 times just now'],
+    ['etcd_server_heartbeat_send_failures_total', 'late-heartbeats: m1 has sent its heartbeats late 2 times just now'],
+  ])('%s: an old night counts only while they rise', (name, what) => {
+    const at = (n: number): ScrapedMetrics => metricsOf(`${name} ${n}`, started(48));
+    const found = (before: ScrapedMetrics | undefined): string[] =>
+      said({ ...withMetrics(`${name} 50000`, started(48)), paces: [{ member: 1n, metrics: at(50_000), before }] });
+    expect([found(undefined), found(at(49_999)), found(at(49_998))]).toEqual([[], [], [`warning ${what}`]]);
+  });
+
+  it('changes of the leader in the last hour, where a member tells them', () => {
+    const found = (lastHour: number): string[] =>
+      said(withMetrics('etcd_server_leader_changes_seen_total 500', started(1), `tsetcd_leader_changes_last_hour ${lastHour}`));
+    expect([found(4), found(5)]).toEqual([[], ['warning leader-changes: m1 has seen the leader change 5 times in the last hour']]);
+  });
+
+  it('open files are told from four fifths of the limit on', () => {
+    expect(said(withMetrics('process_open_fds 80', 'process_max_fds 100'))).toEqual([]);
+    expect(said(withMetrics('process_open_fds 81', 'process_max_fds 100'))).toEqual([
+      'warning descriptors: m1 has used 81 % of the files and connections that it may open',
+    ]);
+    expect(said(withMetrics('process_open_fds 81'))).toEqual([]);
+  });
+
+  it('little room on a disk is told, before a member stops', () => {
+    const found = (free: number): string[] => said(withMetrics(`tsetcd_disk_free_bytes ${free}`));
+    expect([found(536_870_912), found(536_870_911), found(3_000_000)]).toEqual([
+      [],
+      ['warning disk-space: m1 has 537 MB left on its disk, and stops when that is full'],
+      ['critical disk-space: m1 has 3.0 MB left on its disk, and stops when that is full'],
+    ]);
+  });
+
+  it.each([
+    [100_000, 0, 10_000, true],
+    [99_999, 0, 10, false],
+    [100_000, 0, 10_001, false],
+    [150_000, 50_000, 10_000, true],
+    [150_000, 50_001, 10_000, false],
+    [100_000, -1, 10_000, true],
+  ])('revision %d, compacted at %d, with %d keys', (revision, compacted, keys, told) => {
+    const metrics = metricsOf(`etcd_debugging_mvcc_compact_revision ${compacted}`, `etcd_debugging_mvcc_keys_total ${keys}`);
+    const found = findings({ visits: [visitOf(1, { metrics }, { header: { revision } }), visitOf(2), visitOf(3)] });
+    expect(found.map((f) => f.id)).toEqual(told ? ['history'] : []);
+    if (told)
+      expect(found[0]?.remedy).toBe(
+        `tsetcd compaction ${revision} --physical --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379; tsetcd defrag --endpoints=10.0.0.1:2379  # and have it done regularly: --auto-compaction-retention=1h`,
+      );
+  });
+});
+
+describe('members', () => {
+  const away = (id: number): EndpointProbe => visitOf(id, { status: undefined, trouble: { kind: 'refused', text: 'nothing listens there' } });
+
+  it('that are away count against the majority', () => {
+    const knocks = [2, 3, 5].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const one = report({ visits: [visitOf(1), visitOf(2), away(3)], knocks });
+    expect([one.verdict, one.spare]).toEqual(['critical', 0]);
+    expect(one.findings.map((f) => f.what)).toEqual([
+      '2 of 3 voters are here: with one less nothing can be written',
+      'm3 is away, at 10.0.0.3:2379: nothing listens there',
+    ]);
+    const two = findings({ visits: [visitOf(1), away(2), away(3)], knocks }).map((f) => f.what);
+    expect(two).toContain('1 of 3 voters are here: too few to write');
+    const five = {
+      knocks,
+      members: membersOf({}, {}, {}, {}, {}),
+      visits: [visitOf(1), visitOf(2), visitOf(3), visitOf(4), away(5)],
+    };
+    expect(report(five).spare).toBe(1);
+  });
+
+  it('that are away cost nothing when they have no vote', () => {
+    const knocks = [{ url: `http://${host(2)}:2380`, door: 'closed', why: 'refused' } as const];
+    const tried = report({ members: membersOf({}, { isLearner: true }), visits: [visitOf(1), away(2)], knocks });
+    expect([tried.verdict, tried.spare, tried.findings.map((f) => f.remedy)]).toEqual([
+      'warning',
+      0,
+      ['tsetcd member remove 2 --endpoints=10.0.0.1:2379  # or start it again'],
+    ]);
+  });
+
+  it('that still receive the data of the others are not removed', () => {
+    const trouble = { kind: 'silent', text: 'no answer', hangs: true } as const;
+    const [joining] = findings({ members: membersOf({}, { isLearner: true }), visits: [visitOf(1), { ...away(2), trouble }] });
+    expect(joining?.remedy).toMatch(/^wait while it receives the data/);
+  });
+
+  it('that do not answer are not called away: they may only be busy', () => {
+    const trouble = { kind: 'silent', text: 'no answer within 3 s', hangs: true } as const;
+    expect(said({ visits: [visitOf(1), visitOf(2), { ...away(3), trouble }] })).toContain(
+      'critical silent: m3 accepts connections at 10.0.0.3:2379, but does not answer: no answer within 3 s',
+    );
+  });
+
+  it('that only this machine does not reach are no alarm', () => {
+    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n');
+    const docker = report({ visits: [visitOf(1, { metrics }), away(2), away(3)] });
+    expect([docker.verdict, docker.spare, docker.findings.map((f) => f.id)]).toEqual(['warning', 1, ['refused', 'refused']]);
+    expect(docker.findings[0]?.what).toContain('m2 cannot be reached from here');
+    expect(docker.findings[0]?.remedy).toMatch(/^it runs: give the endpoint.*; if it was just started, wait/);
+    // Without metrics there is a leader still, and so a majority.
+    expect(report({ visits: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
+  });
+
+  it('that are away are named, though another one answers at the address that all advertise', () => {
+    const clientURLs = ['http://localhost:2379'];
+    const metrics = new ScrapedMetrics([0, 1, 1, 1].map((up, i) => `etcd_network_active_peers{Local="1",Remote="${i + 2}"} ${up}`).join('\n'));
+    const here = visitOf(1, { metrics, endpoint: 'localhost:2379', address: 'http://localhost:2379', host: 'localhost' });
+    const shared = { clientURLs, peerURLs: ['http://127.0.0.1:1'] };
+    const five = report({ visits: [here], members: membersOf(shared, shared, shared, shared, shared) });
+    expect([five.verdict, five.spare, five.findings.map((f) => f.what)]).toEqual(['critical', 1, ['m2 is away: no answer']]);
+  });
+
+  it('that have lost the others write nothing, and are no spare', () => {
+    const cut = report({ visits: [visitOf(1), visitOf(2), visitOf(3, {}, { leader: 0n })] });
+    expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'cut-off']]);
+  });
+
+  it('that were forced to go on alone have a cluster of their own, with other data', () => {
+    const apart = visitOf(3, { knownMembers: [3n] }, { leader: 3n, raftTerm: 9 });
+    const others = [1, 2].map((id) => visitOf(id, { knownMembers: [1n, 2n, 3n] }));
+    const hashes = [1n, 2n, 3n].map((member) => ({ member, comparable: '', hash: member === 3n ? 1 : 2 }));
+    const cut = report({ visits: [...others, apart], hashes });
+    expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'two-clusters']]);
+    // The same, seen from the other side.
+    expect(report({ visits: [apart], members: membersOf({ ID: 3n }) })).toMatchObject({ verdict: 'healthy' });
+    const both = report({ visits: [apart, ...others], members: membersOf({ ID: 3n }), hashes });
+    expect(both.findings.map((f) => f.id)).toEqual(['two-clusters']);
+    // A former leader knows the same members.
+    const former = visitOf(3, { knownMembers: [1n, 2n, 3n] }, { leader: 3n });
+    expect(report({ visits: [...others, former] })).toMatchObject({ spare: 1, findings: [] });
+  });
+
+  it('without a leader write nothing', () => {
+    const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
+    expect(said({ visits })).toContain('critical no-leader: no member leads: 3 of 3 voters are here, and nothing can be written');
+  });
+
+  it('without a leader are not given up while the others may have one', () => {
+    const cut = visitOf(3, {}, { leader: 0n });
+    const trouble: ProbeFailure = { kind: 'silent', text: 'no answer' };
+    const silent = [1, 2].map((id) => visitOf(id, { status: undefined, trouble, given: false }));
+    const closed = [1, 2].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    // It has lost them, whether they run or not.
+    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n');
+    for (const facts of [
+      { visits: [cut, ...silent] },
+      { visits: [{ ...cut, metrics }, ...silent] },
+      { visits: [cut], members: undefined },
+    ]) {
+      const [found] = findings(facts);
+      expect(found?.what).toMatch(/^no leader is known at 10\.0\.0\.3:2379\. Either .* or the others lead without it$/);
+      expect(findings(facts).filter((f) => /cluster (rescue|replace)|member remove/.test(f.remedy))).toEqual([]);
+    }
+    expect(findings({ visits: [cut, ...silent], knocks: closed })[0]?.remedy).toContain('cluster rescue');
+  });
+
+  it('that wait for their second voter can neither remove it nor take a third one', () => {
+    const members = membersOf({}, { name: '', clientURLs: [] });
+    const found = findings({ members, visits: [visitOf(1, {}, { leader: 0n })] });
+    expect(found.map((f) => f.id)).toEqual(['no-leader', 'unstarted']);
+    expect(found[1]?.remedy).toMatch(/^start it, .*it cannot be removed while no member leads$/);
+  });
+
+  it('that have not started, or have no vote yet', () => {
+    const members = membersOf({}, {}, {}, { name: '', clientURLs: [] });
+    expect(said({ members })).toEqual(expect.arrayContaining(['warning unstarted: member 4 was added, and never started']));
+    // A large store takes long to arrive: nobody shall remove the member meanwhile.
+    const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="4"} 1\n');
+    const joining = findings({ members, visits: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter((f) => f.id === 'unstarted');
+    expect(joining.map((f) => [f.what, f.remedy])).toEqual([
+      [expect.stringContaining('member 4 is joining') as string, expect.stringMatching(/^wait/) as string],
+    ]);
+    const learner = findings({
+      members: membersOf({}, {}, {}, { isLearner: true }),
+      visits: [...well.visits, visitOf(4, {}, { isLearner: true })],
+    });
+    expect(learner.map((f) => [f.what, f.remedy])).toEqual([
+      [
+        'm4 is still a learner, which has no vote',
+        // The learner itself would refuse.
+        'tsetcd member promote 4 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379',
+      ],
+    ]);
+    const far = findings({
+      members: membersOf({}, {}, {}, { isLearner: true }),
+      visits: [visitOf(1, {}, { raftIndex: 5000 }), visitOf(2), visitOf(3), visitOf(4, {}, { isLearner: true, raftIndex: 4000 })],
+    });
+    expect(far.map((f) => f.remedy)).toEqual([expect.stringMatching(/^wait until it has caught up/)]);
+    // As after the loss of the majority: its vote has to wait, and the others first have to run.
+    const leaderless = findings({
+      members: membersOf({}, {}, {}, { isLearner: true }),
+      visits: [visitOf(1, {}, { leader: 0n }), visitOf(4, {}, { isLearner: true, leader: 1n })],
+    });
+    expect(leaderless.map((f) => f.id)).toContain('no-leader');
+    expect(leaderless.find((f) => f.id === 'learner')?.remedy).toMatch(/^first see that a member leads/);
+    const fragmented = { isLearner: true, dbSize: 1e8, dbSizeInUse: 1 };
+    const full = findings({
+      members: membersOf({}, {}, {}, { isLearner: true }),
+      visits: [...well.visits, visitOf(4, {}, fragmented)],
+      alarms: [{ memberID: 1n, alarm: 1 }],
+    });
+    expect(full.map((f) => f.remedy).filter((remedy) => /defrag .*10\.0\.0\.4|member promote 4 .*10\.0\.0\.4/.test(remedy))).toEqual([]);
+  });
+
+  it('asked through a learner alone, or through one that is cut off, names those that can help', () => {
+    const [one, ...others] = well.visits.map((v) => ({ ...v, given: false }));
+    const called = { flags: [], typed: '10.0.0.4:2379', byVariable: false };
+    const members = membersOf({}, {}, {}, { isLearner: true });
+    const learner = visitOf(4, {}, { isLearner: true });
+    expect(findings({ members, called, visits: [learner, one as EndpointProbe, ...others] })[0]?.remedy).toBe(
+      'tsetcd member promote 4 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379',
+    );
+    const cutOff = visitOf(3, {}, { leader: 0n });
+    const alarms = [{ memberID: 99n, alarm: 2 }];
+    const visits = [cutOff, one as EndpointProbe, others[0] as EndpointProbe];
+    expect(findings({ called: { ...called, typed: '10.0.0.3:2379' }, visits, alarms }).find((f) => f.id === 'corrupt')?.remedy).toBe(
+      'tsetcd alarm disarm --endpoints=10.0.0.1:2379,10.0.0.2:2379',
+    );
+    // Nobody else is known.
+    const alone = report({ members: undefined, called, visits: [learner] });
+    expect(alone).toMatchObject({
+      members: 0,
+      findings: [{ id: 'learner', remedy: expect.stringContaining('endpoint of a voter') as string }],
+    });
+  });
+
+  it('of an even number, or of one name', () => {
+    const visits = [1, 2, 3, 4].map((id) => visitOf(id));
+    expect(said({ members: membersOf({}, {}, {}, {}), visits })).toEqual([
+      'warning even-voters: 4 voters bear the loss of no more members than 3 would',
+    ]);
+    expect(said({ members: membersOf({}, {}, { name: 'm1' }) })).toEqual(['warning same-name: 2 members have the name m1: 1, 3']);
+  });
+
+  it('of two clusters', () => {
+    const visits = [visitOf(1), visitOf(2), visitOf(3, {}, { header: { clusterId: 8n } })];
+    expect(said({ visits })).toEqual(['critical two-clusters: the endpoints belong to 2 clusters: 7, 8']);
+  });
+
+  it('of two that were one, and do not know each other', () => {
+    const what =
+      '10.0.0.1:2379 and 10.0.0.2:2379 have different leaders, and do not know each other: each takes writes that the other never gets';
+    const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_is_leader 1\n');
+    const refused: Partial<EndpointProbe> = { status: undefined, metrics, trouble: { kind: 'login', text: 'invalid auth token' } };
+    for (const other of [visitOf(2, {}, { leader: 2n }), visitOf(2, refused)])
+      expect(said({ members: membersOf({}), visits: [visitOf(1), other] })).toEqual([`critical two-clusters: ${what}`]);
+    // The first one is cut off, and has not heard of the new leader.
+    const stale = [visitOf(1, {}, { leader: 0n }), visitOf(2, {}, { leader: 4n }), visitOf(4, {}, { leader: 4n })];
+    expect(said({ members: membersOf({}, {}, {}), visits: stale }).filter((text) => text.includes('two-clusters'))).toEqual([]);
+  });
+
+  it('of several that were started alike, each for itself, and so have one id', () => {
+    const twin = (place: number, seconds: number, more = 'etcd_server_id{server_id="1"} 1\n'): EndpointProbe => ({
+      ...visitOf(place, { metrics: new ScrapedMetrics(`process_start_time_seconds ${seconds}\n${more}`) }),
+      status: statusOf(1),
+    });
+    const members = membersOf({});
+    const visits = [twin(1, 100.5), twin(2, 107), twin(3, 109)];
+    expect(said({ members, visits })).toEqual([
+      'critical same-id: 10.0.0.1:2379, 10.0.0.2:2379, 10.0.0.3:2379 are 3 processes with the same member id: each takes writes that the others never get',
+    ]);
+    // One member at several addresses, and one that was started again between two visits.
+    expect(said({ members, visits: [twin(1, 100), twin(2, 100), twin(3, 100)] })).toEqual([]);
+    expect(said({ members, visits: [twin(1, 100), twin(1, 107)] })).toEqual([]);
+    // A gRPC proxy in front of it.
+    expect(said({ members, visits: [twin(1, 100), twin(2, 107, '')] })).toEqual([]);
+  });
+
+  it('of a member that was removed while it was cut off', () => {
+    const visits = [visitOf(1), visitOf(2, {}, { leader: 0n })];
+    expect(said({ members: membersOf({}), visits })).toEqual([
+      'warning cut-off: 10.0.0.2:2379 is no member of the cluster that 10.0.0.1:2379 belongs to, and knows no leader: clients may read old data there',
+    ]);
+  });
+
+  it.each([
+    ['3.4.27', ['warning version-old']],
+    ['3.5.0', ['critical version-corrupts']],
+    ['3.5.2', ['critical version-corrupts']],
+    ['3.5.3', []],
+    ['3.7.0', []],
+  ])('of version %s', (version, ids) => {
+    const visits = [1, 2, 3].map((id) => visitOf(id, {}, { version }));
+    expect([...new Set(findings({ visits }).map((f) => `${f.severity} ${f.id}`))]).toEqual(ids);
+  });
+
+  it('under a downgrade', () => {
+    const visits = [visitOf(1), visitOf(2, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }), visitOf(3)];
+    expect(said({ visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
+    // The newest version, which ends an upgrade, may not start any more.
+    visits[2] = visitOf(3, {}, { version: '3.6.4' });
+    expect(said({ visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
+  });
+
+  it('that hold different data, as far as their hashes can be compared', () => {
+    const hash = (member: number, comparable: string, value: number) => ({ member: BigInt(member), comparable, hash: value });
+    expect(said({ hashes: [hash(1, 'a', 5), hash(2, 'a', 5), hash(3, 'b', 6)] })).toEqual([]);
+    expect(said({ hashes: [hash(1, 'a', 5), hash(2, 'a', 6), hash(3, 'b', 6)] })).toEqual([
+      'critical different-data: members hold different data: m1 5, m2 6',
+    ]);
+  });
+
+  it('whose data differ, nobody knows whose, are not removed', () => {
+    const [found] = findings({ alarms: [{ memberID: 0n, alarm: 2 }] });
+    expect([found?.id, found?.what]).toEqual(['corrupt', 'the members do not hold the same data, and could not tell whose is wrong']);
+    expect(found?.remedy).not.toContain('remove');
+  });
+
+  it('with alarms', () => {
+    const alarms = [
+      { memberID: 1n, alarm: 1 },
+      { memberID: 2n, alarm: 2 },
+    ];
+    const found = findings({ alarms });
+    expect(found.map((f) => `${f.id} ${f.member}`)).toEqual(['no-space 1', 'corrupt 2']);
+    expect(found[1]?.remedy).toMatch(/member remove 2 /);
+    const [full] = findings({ alarms: alarms.slice(0, 1) });
+    expect(full?.remedy).toMatch(/compaction 1000 --physical .*; tsetcd defrag .* && tsetcd alarm disarm /);
+  });
+
+  it('with a full learner, which would raise the alarm again, lose that one first', () => {
+    const remedy = (dbSize: number, alarmed = 1n): string | undefined =>
+      findings({
+        alarms: [{ memberID: alarmed, alarm: 1 }],
+        members: membersOf({}, {}, { isLearner: true }),
+        visits: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize, dbSizeQuota: 1e9 })],
+      }).find((f) => f.id === 'no-space')?.remedy;
+    expect(remedy(1e9)).toMatch(/^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3: a full learner/);
+    expect(remedy(1000)).toMatch(/^tsetcd compaction /);
+    // An etcd raises the alarm before it reaches its quota.
+    expect(remedy(0.99e9, 3n)).toMatch(/^tsetcd member remove 3 /);
+    expect(remedy(0.99e9)).toMatch(/^tsetcd compaction /);
+    // Its quota was raised since.
+    expect(remedy(0.5e9, 3n)).toMatch(/^tsetcd compaction /);
+  });
+
+  it('whose data differ, get no remedy for another alarm that would clear this one', () => {
+    const corrupt = { memberID: 2n, alarm: 2 };
+    for (const other of [
+      { memberID: 1n, alarm: 1 },
+      { memberID: 0x7bn, alarm: 2 },
+    ]) {
+      const [first] = findings({ alarms: [other, corrupt] });
+      expect(first?.remedy).toMatch(/^first mend the data/);
+    }
+  });
+
+  it('of which one is left are not told to remove it for its data', () => {
+    const hashes = [{ member: 1n, comparable: '', hash: 1 }];
+    for (const memberID of [0n, 1n]) {
+      const [found] = findings({ visits: [visitOf(1)], members: membersOf({}), alarms: [{ memberID, alarm: 2 }], hashes });
+      expect(found?.remedy).toMatch(/^tsetcd alarm disarm .*# when you have taken a snapshot/);
+    }
+  });
+
+  it('of which one was always alone are told of the damaged row, also when the alarm was cleared', () => {
+    const alone = { visits: [visitOf(1)], members: membersOf({}), alarms: [{ memberID: 1n, alarm: 2 }] };
+    const [found, ...others] = findings({ ...alone, isDamaged: true });
+    expect([found?.id, found?.severity, found?.what, others]).toEqual([
+      'corrupt',
+      'critical',
+      expect.stringMatching(/^a row is damaged/),
+      [],
+    ]);
+    expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
+    expect(said({ ...alone, alarms: [], isDamaged: true })).toEqual([expect.stringMatching(/^warning damaged-row: a row is damaged/)]);
+    // Too much data to read all of it.
+    expect(findings(alone)[0]).toMatchObject({
+      what: expect.stringMatching(/a row is damaged on the disk, or the data differed/) as string,
+    });
+  });
+
+  it('whose list a gRPC proxy keeps to itself are not taken for one that is left', () => {
+    for (const memberID of [0n, 2n]) {
+      const [found] = findings({ visits: [visitOf(1)], members: undefined, alarms: [{ memberID, alarm: 2 }] });
+      expect(found?.remedy).toMatch(/^tsetcd endpoint hashkv /);
+    }
+  });
+
+  it('with the alarm of a member that is gone, as after a restore', () => {
+    const [found] = findings({ alarms: [{ memberID: 0x7bn, alarm: 2 }] });
+    expect(found?.what).toContain('the alarm of a member that is not there any more, 7b, is still on');
+    expect(found?.remedy).toMatch(/^tsetcd alarm disarm/);
+  });
+
+  it('where users were defined and nobody is asked', () => {
+    expect(said({ authEnabled: false, users: 2 })).toEqual([
+      'warning auth-forgotten: 2 users are defined, but nobody is asked who they are',
+      'warning open-to-all: everybody who reaches the members can read and change all keys: they ask neither for a user nor for a certificate',
+    ]);
+    expect(said({ authEnabled: undefined, users: 2 })).toEqual([]);
+    const ownCertificate = { fromMs: nowMs, untilMs: nowMs + 9000 * hourMs };
+    expect(said({ authEnabled: false, ownCertificate })).toEqual([]);
+    // Authentication takes a user root, who may be there already.
+    const remedies = (hasRoot: boolean): unknown =>
+      findings({ authEnabled: false, users: 2, hasRoot }).map((f) => f.remedy.split('  #')[0]);
+    const enable = expect.stringMatching(/^tsetcd auth enable --confirm [^&]*$/) as string;
+    expect(remedies(true)).toEqual([enable, enable]);
+    const addRoot = expect.stringMatching(/^tsetcd user add root .* && tsetcd auth enable --confirm /) as string;
+    expect(remedies(false)).toEqual([addRoot, addRoot]);
+  });
+});
+
+it('without a leader nobody can log in, and the metrics still tell', () => {
+  const closed = (id: number, leader: number): EndpointProbe =>
+    visitOf(id, {
+      status: undefined,
+      trouble: { kind: 'login', text: 'user name is empty' },
+      metrics: new ScrapedMetrics(`etcd_server_has_leader ${leader}\n`),
+    });
+  const facts = { members: undefined, authEnabled: undefined };
+  expect(said({ ...facts, visits: [closed(1, 0), closed(2, 0)] })).toEqual([
+    'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: no leader is known there, say the metrics, so that nobody can log in. Either no member leads, and nothing can be written, or the others lead without it',
+  ]);
+  expect(report({ ...facts, visits: [closed(1, 0), closed(2, 1)] })).toMatchObject({ verdict: 'unknown', findings: [] });
+});
+
+describe('the way there', () => {
+  const strange = (trouble: ProbeFailure, more: Partial<EndpointProbe> = {}): DoctorFinding[] =>
+    findings({ visits: [...well.visits, visitOf(9, { status: undefined, trouble, ...more })] }).slice();
+
+  it.each<readonly [ProbeFailure['kind'], string, string]>([
+    ['unknown-name', 'x', 'mend the name'],
+    ['refused', 'x', 'start the member there'],
+    ['silent', 'x', 'whether the machine is up'],
+    ['needs-tls', 'x', 'call it --endpoints=https://10.0.0.9:2379,'],
+    ['speaks-plain', 'x', 'call it --endpoints=http://10.0.0.9:2379,'],
+    ['certificate', 'x509: signed by unknown authority', '--cacert=FILE'],
+    ['certificate', 'certificate has expired', 'a new certificate'],
+    ['certificate', 'certificate is not yet valid', 'a new certificate'],
+    ['certificate', 'is valid for a, not b', 'call it by a name that its certificate has, or give it one for 10.0.0.9'],
+    ['client-certificate', 'x', '--cert=FILE --key=FILE'],
+    ['peer-port', 'x', '--listen-client-urls'],
+    ['not-etcd', 'x', '--listen-client-urls'],
+    ['failing', 'x', "see the member's log"],
+  ])('%s (%s)', (kind, text, remedy) => {
+    const [found, ...others] = strange({ kind, text });
+    expect(others).toEqual([]);
+    expect(found).toMatchObject({ id: kind, severity: 'warning', endpoint: '10.0.0.9:2379', what: `10.0.0.9:2379: ${text}` });
+    expect(found?.remedy).toContain(remedy);
+  });
+
+  it('sends nobody to start a member that was replaced', () => {
+    const [replaced] = strange({ kind: 'refused', text: 'x' });
+    expect(replaced?.remedy).toMatch(/^all members answer at other addresses: .*take this address out of the endpoints\. Otherwise start/);
+    const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
+    const lost = findings({ visits: [...well.visits.slice(0, 2), visitOf(9, { status: undefined, trouble })] });
+    expect(lost.find((f) => f.endpoint === '10.0.0.9:2379')?.remedy).toMatch(/^start/);
+  });
+
+  it('sends nobody to the firewall where connections are accepted', () => {
+    const [found] = strange({ kind: 'silent', text: 'x', hangs: true });
+    expect(found?.remedy).toContain('start the others');
+  });
+
+  it('names the port for clients where it is known, and is silent of logins', () => {
+    expect(strange({ kind: 'peer-port', text: 'x', instead: 'http://h:2379' })[0]?.remedy).toBe('call it --endpoints=http://h:2379');
+    expect(strange({ kind: 'login', text: 'x' })).toEqual([]);
+    const nobody = [visitOf(9, { status: undefined, trouble: { kind: 'refused', text: 'x' } })];
+    expect(report({ visits: nobody, members: undefined })).toMatchObject({ verdict: 'critical', members: 0, spare: 0 });
+  });
+
+  it('a member that serves elsewhere than it says', () => {
+    const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
+    const visits = [visitOf(1, { address: 'http://other:1' }), visitOf(2), visitOf(3), visitOf(1, { status: undefined, trouble })];
+    expect(said({ visits })).toEqual(['warning refused: m1 serves, but not where it says, at 10.0.0.1:2379: x']);
+  });
+
+  it('several members at one URL that leads nowhere are all named', () => {
+    const shared = { clientURLs: ['http://10.0.0.9:2379'] };
+    const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
+    const knocks = [2, 3].map((id): PeerPortProbe => ({ url: `http://${host(id)}:2380`, door: 'closed', why: 'refused' }));
+    const visits = [visitOf(1), visitOf(9, { status: undefined, trouble, given: false })];
+    expect(said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is away'))).toEqual([
+      'critical refused: m2 is away, at 10.0.0.9:2379: x',
+      'critical refused: m3 is away, at 10.0.0.9:2379: x',
+    ]);
+  });
+
+  it('a load balancer that leads to a member which hangs, and to others', () => {
+    const at = { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' };
+    const trouble: ProbeFailure = { kind: 'failing', text: 'context deadline exceeded', isCallUnanswered: true };
+    const shared = { clientURLs: ['http://balancer:2379'] };
+    const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_has_leader 1\n');
+    const visits = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, at), visitOf(2, { ...at, metrics })];
+    expect(said({ members: membersOf(shared, shared, shared), visits })).toEqual([
+      'critical silent: balancer:2379 leads to several members, and one of them accepts connections, but does not answer: probably m3',
+    ]);
+    // The balancer did not lead to m2, which its peers are connected with: m3 is the one that they miss.
+    const peers = new ScrapedMetrics(
+      'etcd_server_id{server_id="1"} 1\netcd_network_active_peers{Remote="2"} 1\netcd_network_active_peers{Remote="3"} 0\n',
+    );
+    const two = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, { ...at, metrics: peers })];
+    expect(said({ members: membersOf(shared, shared, shared), visits: two }).at(-1)).toMatch(/^critical silent: .*: probably m3$/);
+    // A member that was only slow once.
+    const slow = [visitOf(1, { status: undefined, trouble }), ...well.visits];
+    expect(said({ visits: slow })).toEqual([]);
+  });
+
+  it('a refused login, and a peer without an address', () => {
+    expect(said({ loginRefused: 'no' })).toEqual(['critical login: the login is refused: no']);
+    expect(said({ unknownPeers: [{ member: 2n, url: 'http://gone:2380' }] })).toEqual([
+      'warning unknown-peer: m2 is known to the others as http://gone:2380, a name that has no address here',
+    ]);
+  });
+
+  it('nothing of a URL for clients elsewhere, beside one that works', () => {
+    const clientURLs = ['http://inside:2379', `http://${host(1)}:2379`];
+    const at = { endpoint: 'http://inside:2379', address: 'http://inside:2379', host: 'inside', given: false, status: undefined };
+    const from = (kind: ProbeFailure['kind']): string[] =>
+      said({ members: membersOf({ clientURLs }, {}, {}), visits: [...well.visits, visitOf(1, { ...at, trouble: { kind, text: 'x' } })] });
+    expect([from('unknown-name'), from('silent')]).toEqual([[], []]);
+    expect(from('refused')).toEqual(['warning refused: m1 serves, but not where it says, at http://inside:2379: x']);
+  });
+
+  it('behind a load balancer, a remedy for one member goes to that member', () => {
+    const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
+    const balancer = visitOf(2, { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' }, full);
+    const visits = [balancer, ...well.visits.map((v) => ({ ...v, given: false }))];
+    expect(findings({ visits }).map((f) => f.remedy)).toEqual([
+      expect.stringContaining(`defrag --endpoints=${host(2)}:2379 `),
+      expect.stringContaining('--quota-backend-bytes='),
+    ]);
+  });
+
+  it('nor does it go to an address that all members advertise', () => {
+    const shared = 'http://balancer:2379';
+    const members = membersOf(...[1, 2, 3].map((id) => ({ clientURLs: [`http://${host(id)}:2379`, shared] })));
+    const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
+    const balancer = visitOf(1, { endpoint: 'balancer:2379', address: shared, host: 'balancer' }, full);
+    const visits = [balancer, ...well.visits.map((v) => ({ ...v, given: false }))];
+    expect(findings({ members, visits }).map((f) => f.remedy)).toEqual([
+      expect.stringContaining(`defrag --endpoints=${host(1)}:2379 `),
+      expect.stringContaining('--quota-backend-bytes='),
+    ]);
+  });
+
+  it('a peer URL that leads nowhere, when this machine reaches those of the others', () => {
+    const knocks = (...doors: readonly PeerPortProbe['door'][]): readonly PeerPortProbe[] =>
+      doors.map((door, i) => ({ url: `http://${host(i + 1)}:2380`, door, why: 'no answer' }));
+    for (const door of ['closed', 'silent'] as const) {
+      const found = findings({ knocks: knocks('open', door, 'open') });
+      expect(found).toMatchObject([{ id: 'wrong-peer-url', severity: 'warning', member: '2' }]);
+      expect(found[0]?.remedy).toContain('tsetcd member update 2 --peer-urls=URL --endpoints=');
+    }
+    expect(findings({ knocks: knocks('open', 'closed', 'closed') }).map((f) => f.member)).toEqual(['2', '3']);
+    // The port for clients, typed by mistake, accepts connections, too.
+    const mistaken = { members: membersOf({}, { peerURLs: [`http://${host(2)}:2379`] }, {}) };
+    const doors = knocks('open', 'open', 'open').map((k, i) => (i === 1 ? { ...k, url: `http://${host(2)}:2379` } : k));
+    expect(findings({ ...mistaken, knocks: doors }).map((f) => f.what)).toEqual([
+      expect.stringContaining('the others know m2 as http://10.0.0.2:2379, and do not reach it there (clients are served there)'),
+    ]);
+    for (const all of [knocks('open', 'unclear', 'open'), knocks('open', 'silent', 'silent'), knocks('closed', 'closed', 'closed'), []])
+      expect(findings({ knocks: all })).toEqual([]);
+    const alone = { members: membersOf({}), visits: [visitOf(1)], knocks: knocks('closed') };
+    expect(findings(alone)).toEqual([]);
+  });
+
+  const clocks = (...ms: (number | undefined)[]): string[] =>
+    said({ visits: ms.map((clockAheadMs, i) => visitOf(i + 1, { clockAheadMs })) });
+  it.each<readonly [readonly (number | undefined)[], readonly string[]]>([
+    [[1999, -1999, undefined], []],
+    [[2000, 0, 0], ["the clock of m1 is 2 s ahead of this machine's"]],
+    [[0, -5000, 0], ["the clock of m2 is 5 s behind this machine's"]],
+    [[60_000, 60_500, 61_000], ["this machine's clock is 60 s behind those of all members"]],
+    [[-60_000, -60_500, -61_000], ["this machine's clock is 60 s ahead of those of all members"]],
+    [[60_000, 62_000, 60_000], ['m1', 'm2', 'm3'].map((m, i) => `the clock of ${m} is ${[60, 62, 60][i]} s ahead of this machine's`)],
+  ])('clocks that differ by %j', (ms, what) => {
+    expect(clocks(...ms)).toEqual(what.map((w) => `warning clock: ${w}`));
+  });
+
+  it('certificates that end', () => {
+    const until = (days: number): EndpointProbe =>
+      visitOf(1, { certificate: { fromMs: nowMs - 300 * 24 * hourMs, untilMs: nowMs + days * 24 * hourMs } });
+    const about = (days: number): string[] => said({ visits: [until(days), visitOf(2), visitOf(3)] });
+    expect(about(30)).toEqual([]);
+    expect(about(29.5)).toEqual(['warning certificate-ends: the certificate of m1 ends on 2026-01-30, in 29 days']);
+    expect(about(3)).toEqual(['warning certificate-ends: the certificate of m1 ends on 2026-01-04, in 3 days']);
+    expect(about(2.5)).toEqual(['critical certificate-ends: the certificate of m1 ends on 2026-01-03, in 2 days']);
+    expect(about(-1)).toEqual(['critical certificate-ends: the certificate of m1 ended on 2025-12-31']);
+  });
+});

@@ -1,0 +1,35 @@
+import { describe, expect, it } from 'vitest';
+import { HeavyHitterCounter, HotKeyTracker } from '../../../../src/ops/top/hot-keys.ts';
+
+const names = (hot: readonly { readonly name: Uint8Array }[]): string[] => hot.map((h) => Buffer.from(h.name).toString());
+
+describe('hot keys', () => {
+  it('stay known in bounded memory, however many others there are', () => {
+    const frequent = new HeavyHitterCounter(100);
+    let most = 0;
+    for (let i = 0; i < 50_000; i++) {
+      frequent.add(`rare ${i}`);
+      if (i % 5 === 0) frequent.add('often');
+      most = Math.max(most, frequent.counts.size);
+    }
+    expect(most).toBe(100);
+    const [first] = [...frequent.counts].sort(([, a], [, b]) => b - a);
+    expect(first?.[0]).toBe('often');
+    expect(first?.[1]).toBeGreaterThanOrEqual(10_000 - frequent.lost);
+    expect(first?.[1]).toBeLessThanOrEqual(10_000);
+  });
+
+  it('are told with the folders that say most', () => {
+    const hot = new HotKeyTracker(2);
+    for (let i = 0; i < 100; i++) hot.changed(Buffer.from(`/registry/pods/default/pod-${i}`));
+    for (let i = 0; i < 10; i++) hot.changed(Buffer.from(`jobs/${i}/state`));
+    hot.changed(Buffer.from('single'));
+    expect(names(hot.folders(2))).toEqual(['/registry/pods/default/', 'jobs/']);
+    hot.next();
+    hot.changed(Buffer.from('single'));
+    expect(names(hot.keys(1))).toEqual(['single']);
+    hot.next();
+    hot.next();
+    expect([hot.keys(9), hot.folders(9)]).toEqual([[], []]);
+  });
+});

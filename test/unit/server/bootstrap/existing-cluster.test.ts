@@ -1,0 +1,217 @@
+// What a member with an empty directory is told by the cluster that it joins, and whether its configuration fits it.
+import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
+import { describe, expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { bootstrap, type BootstrapResult } from '../../../../src/server/bootstrap/bootstrap.ts';
+import { resolveDataDirPaths } from '../../../../src/server/bootstrap/data-dir.ts';
+import { type HostResolver, PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
+import type { ClusterMember } from '../../../../src/server/membership/cluster.ts';
+import { computeClusterId as makeClusterId, formatIdAsHex, computeMemberId as makeMemberId } from '../../../../src/server/membership/ids.ts';
+import { openAt } from '../offline/harness.ts';
+import { clock, configOf } from './harness.ts';
+
+const a: ClusterMember = {
+  id: 0xan,
+  name: 'a',
+  peerUrls: ['http://10.0.0.1:2380'],
+  clientUrls: ['http://10.0.0.1:2379'],
+  isLearner: false,
+};
+const b: ClusterMember = { id: 0xbn, name: '', peerUrls: ['http://10.0.0.2:2380'], clientUrls: [], isLearner: false };
+
+interface There {
+  readonly members?: readonly ClusterMember[];
+  readonly cluster?: string;
+  readonly downgrading?: boolean;
+  readonly clusterId?: bigint;
+  /** Whether the others have had a leader, or come from a backup. */
+  readonly hasBegun?: boolean;
+  /** Number of questions for the members that get no answer at first. */
+  readonly silent?: number;
+  /** Who was asked for the members. */
+  readonly asked?: string[][];
+  /** Peer URLs at which nobody answers. */
+  readonly gone?: readonly string[];
+  /** False when the others have no leader. */
+  readonly serves?: boolean;
+}
+
+/** The start of member b. */
+async function join(there: There = {}, args: readonly string[] = [], resolve?: HostResolver): Promise<BootstrapResult> {
+  const disk = new MemoryDisk(clock);
+  const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
+  disk.mkdir(paths.snapDir, 0o700);
+  let asked = 0;
+  const remote: RemoteClusterSource = {
+    members: (urls) => {
+      if (asked++ < (there.silent ?? 0) || urls.every((url) => there.gone?.includes(url) === true)) return Promise.resolve(undefined);
+      there.asked?.push([...urls]);
+      return Promise.resolve({ clusterId: there.clusterId ?? 0xccn, members: there.members ?? [a, b] });
+    },
+    version: () => Promise.resolve({ server: '3.7.1', cluster: there.cluster ?? '3.7.0' }),
+    downgradeEnabled: () => Promise.resolve(there.downgrading ?? false),
+    hasBegun: () => Promise.resolve(there.hasBegun ?? false),
+    serves: (_id, [url]) => Promise.resolve(there.serves === false ? undefined : url),
+  };
+  const config = configOf([
+    '--name=b',
+    '--initial-cluster-state=existing',
+    '--initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.2:2380',
+    '--initial-advertise-peer-urls=http://10.0.0.2:2380',
+    ...args,
+  ]);
+  const backend = openAt(disk, paths.backendDir);
+  try {
+    const started = await bootstrap({
+      config,
+      serverVersion: '3.7.1',
+      disk,
+      clock,
+      log: silentLog,
+      paths,
+      backend,
+      walObserver: { synced: () => undefined, wrote: () => undefined },
+      onDiskError: () => undefined,
+      urls: new PeerUrlComparer(clock, resolve),
+      remote,
+      installDatabase: () => Promise.reject(new Error('not here')),
+    });
+    await started.wal.close();
+    return started;
+  } finally {
+    backend.abandon();
+  }
+}
+
+const started = { ...b, name: 'b', clientUrls: ['http://10.0.0.2:2379'] };
+
+describe('a member that joins', () => {
+  it('takes its id from there', async () => {
+    expect(await join()).toMatchObject({ memberId: 0xbn, clusterId: 0xccn });
+  });
+
+  it('need not name its own peer URLs again: they were announced when it was added', async () => {
+    expect(await join({}, ['--initial-advertise-peer-urls=http://localhost:2380'])).toMatchObject({ memberId: 0xbn });
+  });
+
+  it('is refused when the cluster knows it as started: it has forgotten what it promised', async () => {
+    await expect(join({ members: [a, started], gone: started.peerUrls })).rejects.toThrow(
+      /member b has already been bootstrapped.*etcdctl member remove b; etcdctl member add b --peer-urls=http:\/\/10.0.0.2:2380/,
+    );
+    // Of a cluster that was restored with its names, and never started.
+    expect(await join({ members: [a, { ...b, name: 'b' }] })).toMatchObject({ memberId: 0xbn });
+  });
+
+  it('is not told to remove members from a cluster without a leader, which cannot do that', async () => {
+    const refused = join({ members: [a, started], gone: started.peerUrls, serves: false });
+    await expect(refused).rejects.toThrow(/has already been bootstrapped.*no leader.*tsetcd cluster rescue/);
+    await expect(refused).rejects.not.toThrow('member remove');
+  });
+
+  it('is not told to remove itself while it runs with its data on another machine', async () => {
+    const refused = join({ members: [a, started] });
+    await expect(refused).rejects.toThrow('member b runs at http://10.0.0.2:2380 with its data');
+    await expect(refused).rejects.not.toThrow('member remove');
+  });
+
+  it('of this version may not come while the cluster goes down from it', async () => {
+    await expect(join({ downgrading: true })).rejects.toThrow('incompatible with current running cluster');
+    await expect(join({ cluster: '3.8.0' })).rejects.toThrow('incompatible with current running cluster');
+    expect(await join({ downgrading: true, cluster: '3.8.0' })).toMatchObject({ memberId: 0xbn });
+  });
+
+  it('stays away from a cluster whose entries it cannot read, or that cannot read its own', async () => {
+    for (const cluster of ['3.4.0', '3.5.0'])
+      await expect(join({ cluster })).rejects.toThrow(
+        `incompatible with current running cluster: the cluster is at version ${cluster.slice(0, 3)}, and its members and those of 3.7 would stop`,
+      );
+    expect(await join({ cluster: '3.6.0' })).toMatchObject({ memberId: 0xbn });
+  });
+
+  it('has to allow the learners that are there', async () => {
+    const learners = [a, { ...b, isLearner: true }];
+    expect(await join({ members: learners })).toMatchObject({ memberId: 0xbn });
+    await expect(join({ members: learners }, ['--max-learners=0'])).rejects.toThrow('too many learner members in cluster');
+  });
+});
+
+describe('a member of a new cluster', () => {
+  const own = makeMemberId({ peerUrls: b.peerUrls, clusterToken: 'etcd-cluster' });
+  const known = { ...b, id: own };
+  const isNew = '--initial-cluster-state=new';
+
+  it('is refused when the others know it as started: it has lost its data', async () => {
+    const asked: string[][] = [];
+    const lost = { ...known, clientUrls: started.clientUrls };
+    await expect(join({ members: [a, lost], gone: lost.peerUrls, asked }, [isNew])).rejects.toThrow(
+      `member ${formatIdAsHex(own)} has already been bootstrapped, but its data directory is empty`,
+    );
+    expect(asked).toEqual([['http://10.0.0.1:2380']]);
+  });
+
+  it('is refused as well when the others begin to answer only while it starts', async () => {
+    const members = [
+      { ...a, id: makeMemberId({ peerUrls: a.peerUrls, clusterToken: 'etcd-cluster' }) },
+      { ...known, clientUrls: a.clientUrls },
+    ];
+    const clusterId = makeClusterId(members.map((m) => m.id).sort((x, y) => (x < y ? -1 : 1)));
+    await expect(join({ members, clusterId, hasBegun: true, silent: 1, gone: b.peerUrls }, [isNew])).rejects.toThrow(
+      'has already been bootstrapped',
+    );
+  });
+
+  it('is refused when it was added to a running cluster, which waits for it', async () => {
+    await expect(join({ members: [a, b] }, [isNew])).rejects.toThrow(/added to it as b: start it with --initial-cluster-state=existing/);
+  });
+
+  it('starts when they do not, or when there are no others to ask', async () => {
+    for (const members of [[a, known], [a]]) expect(await join({ members }, [isNew])).toMatchObject({ memberId: own, remotes: [] });
+    const asked: string[][] = [];
+    expect(await join({ asked }, [isNew, '--initial-cluster=b=http://10.0.0.2:2380'])).toMatchObject({ memberId: own });
+    expect(asked).toEqual([]);
+  });
+
+  it('begins without entries when the others have begun before: raft sends it all, also what they got from a backup', async () => {
+    const members = [{ ...a, id: makeMemberId({ peerUrls: a.peerUrls, clusterToken: 'etcd-cluster' }) }, known];
+    const clusterId = makeClusterId(members.map((m) => m.id).sort((x, y) => (x < y ? -1 : 1)));
+    const begun = (there: There = {}) => join({ members, clusterId, hasBegun: true, ...there }, [isNew]);
+    expect(await begun()).toMatchObject({ memberId: own, clusterId, remotes: [members[0]], raftInitial: { entries: [] } });
+    for (const there of [{ hasBegun: false }, { clusterId: 0xccn }, { members: [a] }])
+      expect((await begun(there)).raftInitial.entries).toHaveLength(2);
+  });
+});
+
+describe('names in peer URLs', () => {
+  const names = new Map([
+    ['one.example', '10.0.0.1'],
+    ['two.example', '10.0.0.2'],
+  ]);
+  const asked: string[] = [];
+  const resolve: HostResolver = (host) => {
+    asked.push(host);
+    return Promise.resolve(names.get(host));
+  };
+
+  it('stand for their addresses, in the own URL and in those of others', async () => {
+    const list = '--initial-cluster=a=http://one.example:2380,b=http://two.example:2380';
+    expect(await join({}, [list], resolve)).toMatchObject({ memberId: 0xbn });
+    // The cluster's list of members decides, as in etcd, not the URLs that this member advertises.
+    await expect(join({}, [list.replaceAll(':2380', ':2381')], resolve)).rejects.toThrow('error validating peerURLs');
+    await expect(join({}, ['--initial-cluster=a=http://two.example:2380,b=http://10.0.0.2:2380'], resolve)).rejects.toThrow(
+      'are no member',
+    );
+  });
+
+  it('are not resolved where the text is the same, nor is localhost', async () => {
+    asked.length = 0;
+    const members = [{ ...a, peerUrls: ['http://gone.example:2380'] }, b];
+    expect(await join({ members }, ['--initial-cluster=a=http://gone.example:2380,b=http://10.0.0.2:2380'], resolve)).toMatchObject({
+      memberId: 0xbn,
+    });
+    await expect(join({}, ['--initial-cluster=a=http://10.0.0.1:2380,b=http://localhost:2380'], resolve)).rejects.toThrow(
+      'error validating peerURLs',
+    );
+    expect(asked).toEqual([]);
+  });
+});

@@ -1,0 +1,345 @@
+// What a member proposes on its own account, and what it must not: in another's term, twice, or after its stop.
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { ApplyResult, AuthInfo, ProposalCallback } from '../../../../src/api/proposal.ts';
+import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemberBackgroundTasks, type MemberBackgroundTasksOptions } from '../../../../src/server/consensus/background-tasks.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+interface Proposed {
+  readonly request: MessageInit<InternalRaftRequest>;
+  readonly auth: AuthInfo | undefined;
+  readonly completion: ProposalCallback;
+  readonly onlyInTerm: number;
+}
+
+const applied: ApplyResult = { error: undefined, rev: 1, body: [], whenCompacted: undefined };
+const root: AuthInfo = { username: 'root', revision: 3 };
+
+/** All that a member has, as these duties see it. */
+class Bench {
+  readonly clock = new FakeClock();
+  readonly proposed: Proposed[] = [];
+  readonly leadership = { isLeader: true };
+  readonly raft = { term: 4 };
+  readonly members = [{ id: 1n }, { id: 2n }];
+  readonly cluster = {
+    clusterId: 9n,
+    version: undefined as string | undefined,
+    downgrade: { enabled: false, targetVersion: '' },
+    members: () => this.members,
+  };
+  versions = new Map([[2n, { server: '3.7.4', cluster: '3.7.0' }]]);
+  /** Who waits for the versions of the others; undefined: they answer at once. */
+  asked: (() => void)[] | undefined;
+  storageVersion: string | undefined;
+  snapshots = 0;
+  /** Leases that have ended, and those renewed since. */
+  due: bigint[] = [];
+  readonly renewed = new Set<bigint>();
+  readonly gone = new Set<bigint>();
+  checkpoints: { id: bigint; remainingTtl: number }[] = [];
+  readonly reads: ((error: Status | undefined) => void)[] = [];
+  readonly duties: MemberBackgroundTasks;
+
+  constructor(config: { readonly leaseCheckpoint?: boolean } = {}) {
+    this.duties = new MemberBackgroundTasks({
+      config: { name: 'a', advertiseClientUrls: ['http://a:1'], ...config },
+      memberId: 1n,
+      serverVersion: '3.7.1',
+      raft: this.raft,
+      cluster: this.cluster,
+      lessor: {
+        due: (max: number) => this.due.splice(0, max),
+        has: (id: bigint) => !this.gone.has(id),
+        isEnded: (id: bigint) => !this.renewed.has(id),
+        checkpointsDue: (max: number) => this.checkpoints.splice(0, max),
+      },
+      proposals: {
+        propose: (request: MessageInit<InternalRaftRequest>, auth: AuthInfo | undefined, completion: ProposalCallback, onlyInTerm = 0) =>
+          this.proposed.push({ request, auth, completion, onlyInTerm }),
+      },
+      reads: { read: (done: (error: Status | undefined) => void) => this.reads.push(done) },
+      leadership: this.leadership,
+      transport: {
+        versions: (done: (versions: unknown) => void) =>
+          this.asked === undefined ? done(this.versions) : this.asked.push(() => done(this.versions)),
+      },
+      clock: this.clock,
+      log: silentLog,
+      timeoutMs: 7000,
+      backend: () => ({
+        get: () => (this.storageVersion === undefined ? undefined : utf8Bytes(this.storageVersion)),
+        put: (_bucket: string, _key: Uint8Array, value: Uint8Array) => (this.storageVersion = utf8Text(value)),
+      }),
+      snapshotNow: () => this.snapshots++,
+      rootInfo: () => root,
+    } as unknown as MemberBackgroundTasksOptions);
+  }
+
+  runFor(ms: number): void {
+    const end = this.clock.now + ms;
+    while (this.clock.step(end - this.clock.now));
+    this.clock.now = end;
+  }
+
+  /** Completes the oldest proposal. */
+  answer(error?: Status, result: ApplyResult | undefined = error === undefined ? applied : undefined): void {
+    this.proposed.shift()?.completion.complete(error, result);
+  }
+}
+
+let bench: Bench;
+beforeEach(() => {
+  bench = new Bench();
+});
+
+describe('publishing', () => {
+  it('is tried until it works', () => {
+    let done = 0;
+    bench.duties.publish(() => done++);
+    expect(bench.proposed[0]?.request).toEqual({
+      clusterMemberAttrSet: { memberID: 1n, memberAttributes: { name: 'a', clientUrls: ['http://a:1'] } },
+    });
+    bench.answer(errors.timeout);
+    expect(bench.proposed).toEqual([]);
+    bench.runFor(100);
+    bench.answer(undefined, { ...applied, error: errors.memberNotFound });
+    bench.runFor(100);
+    expect(done).toBe(0);
+    bench.answer();
+    bench.runFor(1000);
+    expect([done, bench.proposed.length]).toEqual([1, 0]);
+  });
+
+  it('begins again when a snapshot may have its entry, which is then never applied', () => {
+    let done = 0;
+    bench.duties.publish(() => done++);
+    bench.duties.snapshotInstalled();
+    expect(bench.proposed.length).toBe(2);
+    bench.answer(errors.timeout);
+    bench.runFor(1000);
+    expect([done, bench.proposed.length]).toEqual([0, 1]);
+    bench.answer();
+    bench.duties.snapshotInstalled();
+    expect([done, bench.proposed.length]).toEqual([1, 0]);
+  });
+
+  it('ends with the member', () => {
+    bench.duties.publish(() => expect.unreachable());
+    bench.answer(errors.stopped);
+    bench.runFor(1000);
+    expect(bench.proposed).toEqual([]);
+    bench.duties.publish(() => expect.unreachable());
+    bench.duties.stop();
+    bench.answer();
+  });
+});
+
+describe('the cluster’s version', () => {
+  const down = { enabled: true, targetVersion: '3.6.0' };
+  it.each<[string, { version?: string; other?: string; downgrade?: typeof down }, string | undefined]>([
+    ['of a new cluster is the lowest of its members', { other: '3.6.9' }, '3.6.0'],
+    ['is never above this member', { other: '3.8.0' }, '3.7.0'],
+    ['of a new cluster starts low while one has not answered', {}, '3.0.0'],
+    ['stays while one has not answered', { version: '3.6.0' }, undefined],
+    ['goes up when all have', { version: '3.6.0', other: '3.7.0' }, '3.7.0'],
+    ['stays where it is', { version: '3.7.0', other: '3.7.0' }, undefined],
+    ['does not go down by itself', { version: '3.7.0', other: '3.6.0' }, undefined],
+    ['goes down when that is asked for', { version: '3.7.0', other: '3.7.0', downgrade: down }, '3.6.0'],
+    ['has arrived', { version: '3.6.0', other: '3.7.0', downgrade: down }, undefined],
+    ['does not go down while a member is there already', { version: '3.7.0', other: '3.6.0', downgrade: down }, undefined],
+    [
+      'does not go down by two for its members',
+      { version: '3.6.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } },
+      undefined,
+    ],
+    ['does not go down by two', { version: '3.7.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } }, undefined],
+  ])('%s', (_, { version, other, downgrade }, wanted) => {
+    bench.cluster.version = version;
+    if (downgrade !== undefined) bench.cluster.downgrade = downgrade;
+    bench.versions = new Map(other === undefined ? [] : [[2n, { server: other, cluster: '' }]]);
+    bench.duties.monitorVersion();
+    expect(bench.proposed.map((p) => p.request)).toEqual(wanted === undefined ? [] : [{ clusterVersionSet: { ver: wanted } }]);
+  });
+
+  it('is set by the leader, one at a time', () => {
+    bench.leadership.isLeader = false;
+    bench.duties.monitorVersion();
+    expect(bench.proposed).toEqual([]);
+    bench.leadership.isLeader = true;
+    bench.duties.monitorVersion();
+    bench.duties.monitorVersion();
+    expect(bench.proposed).toHaveLength(1);
+    bench.answer(errors.timeout);
+    bench.duties.start();
+    bench.runFor(4000);
+    expect(bench.proposed).toHaveLength(1);
+    bench.answer();
+    bench.duties.stop();
+    bench.duties.monitorVersion();
+    bench.runFor(10_000);
+    expect(bench.proposed).toEqual([]);
+  });
+
+  it.each<[string, () => void]>([
+    ['follows another', () => (bench.leadership.isLeader = false)],
+    ['stops', () => bench.duties.stop()],
+  ])('is left alone by a leader that %s before the others have told theirs', (_, change) => {
+    bench.asked = [];
+    bench.duties.monitorVersion();
+    bench.duties.monitorVersion();
+    expect(bench.asked).toHaveLength(2);
+    bench.asked.shift()?.();
+    expect(bench.proposed).toHaveLength(1);
+    bench.answer(errors.timeout);
+    change();
+    bench.asked.shift()?.();
+    expect(bench.proposed).toEqual([]);
+  });
+
+  it('is the lowest of all that have answered', () => {
+    bench.members.push({ id: 3n }, { id: 4n });
+    bench.versions = new Map(
+      ['3.7.0', '3.5.2', '3.6.1'].map((server, i): [bigint, { server: string; cluster: string }] => [
+        BigInt(i + 2),
+        { server, cluster: '' },
+      ]),
+    );
+    bench.duties.monitorVersion();
+    expect(bench.proposed.map((p) => p.request)).toEqual([{ clusterVersionSet: { ver: '3.5.0' } }]);
+  });
+
+  it('is followed by the store of each member, at the next look or as soon as the leader has set it', () => {
+    bench.leadership.isLeader = false;
+    bench.cluster.version = '3.6.0';
+    bench.duties.monitorVersion();
+    expect(bench.storageVersion).toBe('3.6.0');
+    bench.leadership.isLeader = true;
+    bench.duties.monitorVersion();
+    bench.cluster.version = '3.7.0';
+    bench.answer();
+    expect(bench.storageVersion).toBe('3.7.0');
+  });
+
+  it('is that of the store from 3.6 on; a store that goes down is put into a snapshot at once', () => {
+    const follow = (version: string): unknown[] => {
+      bench.cluster.version = version;
+      bench.duties.updateStorageVersion();
+      return [bench.storageVersion, bench.snapshots];
+    };
+    expect(follow('3.5.0')).toEqual([undefined, 0]);
+    expect(follow('3.6.0')).toEqual(['3.6.0', 0]);
+    expect(follow('3.7.0')).toEqual(['3.7.0', 0]);
+    bench.cluster.downgrade = down;
+    expect(follow('3.7.0')).toEqual(['3.7.0', 0]);
+    expect(follow('3.6.0')).toEqual(['3.6.0', 1]);
+    expect(follow('3.6.0')).toEqual(['3.6.0', 1]);
+    bench.duties.stop();
+    expect(follow('3.7.0')).toEqual(['3.6.0', 1]);
+  });
+});
+
+describe('ended leases', () => {
+  const revoked = (): unknown[] => bench.proposed.map((p) => p.request.leaseRevoke?.ID);
+  const ids = (n: number): bigint[] => Array.from({ length: n }, (_, i) => BigInt(i + 1));
+  beforeEach(() => bench.duties.start());
+
+  it('are revoked in root’s name and in this term, once a quorum has confirmed the leader', () => {
+    bench.due = [7n];
+    bench.runFor(499);
+    expect(bench.reads).toEqual([]);
+    bench.runFor(1);
+    expect([bench.reads.length, revoked()]).toEqual([1, []]);
+    bench.reads.shift()?.(undefined);
+    expect(bench.proposed).toMatchObject([{ request: { leaseRevoke: { ID: 7n } }, auth: root, onlyInTerm: 4 }]);
+    bench.answer();
+    expect(bench.duties.expiredLeases).toBe(1);
+  });
+
+  it('cost no quorum a question while there are none', () => {
+    bench.runFor(5000);
+    expect(bench.reads).toEqual([]);
+  });
+
+  it('that are gone already are passed over', () => {
+    bench.due = ids(3);
+    bench.runFor(500);
+    bench.gone.add(1n);
+    bench.renewed.add(2n);
+    bench.reads.shift()?.(undefined);
+    expect(revoked()).toEqual([3n]);
+  });
+
+  it('are revoked sixteen at a time, without those renewed meanwhile', () => {
+    bench.due = ids(40);
+    bench.renewed.add(2n);
+    bench.runFor(500);
+    bench.reads.shift()?.(undefined);
+    expect(revoked()).toEqual([1n, ...ids(17).slice(2)]);
+    bench.renewed.add(18n);
+    bench.answer();
+    expect(revoked().at(-1)).toBe(19n);
+    // One that fails is found again at the next look, and holds up no other.
+    bench.answer(errors.timeout);
+    expect(revoked().at(-1)).toBe(20n);
+    while (bench.proposed.length > 0) bench.answer();
+    expect(bench.duties.expiredLeases).toBe(37);
+  });
+
+  it.each<[string, () => void]>([
+    ['loses its quorum', () => bench.reads.shift()?.(errors.timeout)],
+    ['follows another', () => ((bench.leadership.isLeader = false), bench.reads.shift()?.(undefined))],
+    ['leads in a later term', () => (bench.raft.term++, bench.reads.shift()?.(undefined))],
+    ['stops', () => (bench.duties.stop(), bench.reads.shift()?.(undefined))],
+  ])('are left to others by a leader that %s', (_, change) => {
+    bench.due = [7n];
+    bench.runFor(500);
+    change();
+    expect(bench.proposed).toEqual([]);
+  });
+
+  it('that wait to be revoked are left to the next leader', () => {
+    bench.due = ids(40);
+    bench.runFor(500);
+    bench.reads.shift()?.(undefined);
+    bench.raft.term++;
+    while (bench.proposed.length > 0) bench.answer(errors.notLeader);
+    expect(bench.duties.expiredLeases).toBe(0);
+  });
+
+  it('are looked for by a leader alone, and not while one look is under way', () => {
+    bench.leadership.isLeader = false;
+    bench.due = ids(1000);
+    bench.runFor(1000);
+    expect(bench.reads).toEqual([]);
+    bench.leadership.isLeader = true;
+    bench.runFor(2000);
+    expect([bench.reads.length, bench.due.length]).toEqual([1, 500]);
+    bench.reads.shift()?.(errors.timeout);
+    bench.runFor(500);
+    expect([bench.reads.length, bench.due.length]).toEqual([1, 0]);
+  });
+});
+
+it('leases’ remaining time is told of when that is switched on, by the leader and for its term', () => {
+  const checkpoint = { id: 7n, remainingTtl: 60 };
+  bench.checkpoints = [checkpoint];
+  bench.duties.start();
+  bench.runFor(1000);
+  expect(bench.proposed).toEqual([]);
+  bench = new Bench({ leaseCheckpoint: true });
+  bench.leadership.isLeader = false;
+  bench.checkpoints = [checkpoint];
+  bench.duties.start();
+  bench.runFor(1000);
+  expect(bench.proposed).toEqual([]);
+  bench.leadership.isLeader = true;
+  bench.runFor(1000);
+  expect(bench.proposed).toMatchObject([
+    { request: { leaseCheckpoint: { checkpoints: [{ ID: 7n, remainingTTL: 60 }] } }, auth: undefined, onlyInTerm: 4 },
+  ]);
+});

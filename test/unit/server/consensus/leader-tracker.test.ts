@@ -1,0 +1,95 @@
+// Who waits for a leader, and who is told that there has been none for too long.
+import { beforeEach, describe, expect, it } from 'vitest';
+import { StateType } from '../../../../src/raft/machine.ts';
+import { LeaderTracker } from '../../../../src/server/consensus/leader-tracker.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+const electionMs = 1000;
+let clock: FakeClock;
+let leadership: LeaderTracker;
+let told: unknown[];
+
+beforeEach(() => {
+  clock = new FakeClock();
+  leadership = new LeaderTracker(clock, electionMs);
+  leadership.start();
+  told = [];
+});
+
+const follow = (lead: bigint): boolean => leadership.update({ lead, state: StateType.Follower });
+const runFor = (ms: number): void => {
+  const end = clock.now + ms;
+  while (clock.step(end - clock.now));
+  clock.now = end;
+};
+
+describe('a wait for a leader', () => {
+  it('is over at once when there is one, and when one is found', () => {
+    leadership.wait(500, (lead) => told.push(lead));
+    expect(follow(0n)).toBe(false);
+    expect(told).toEqual([]);
+    expect(follow(2n)).toBe(true);
+    leadership.wait(500, (lead) => told.push(lead));
+    expect(told).toEqual([2n, 2n]);
+    // Neither comes again with the time that it had, nor with the next leader.
+    runFor(600);
+    follow(3n);
+    expect(told).toEqual([2n, 2n]);
+  });
+
+  it('ends with its time, and with the member', () => {
+    leadership.wait(500, (lead) => told.push(lead));
+    runFor(499);
+    expect(told).toEqual([]);
+    runFor(1);
+    expect(told).toEqual([0n]);
+    leadership.wait(500, (lead) => told.push(lead));
+    leadership.stop();
+    expect(told).toEqual([0n, 0n]);
+    expect(clock.step()).toBe(false);
+  });
+});
+
+it('changes of the leader are counted, and those of the last hour', () => {
+  for (const lead of [1n, 1n, 2n]) follow(lead);
+  clock.now += 3_600_001;
+  follow(1n);
+  expect([leadership.changes, leadership.changesLastHour]).toEqual([3, 1]);
+  for (let i = 0; i < 150; i++) follow(BigInt(1 + (i % 2)));
+  expect(leadership.changesLastHour).toBe(100);
+});
+
+describe('streams that want a leader', () => {
+  it('are told when three checks in a row have found none, and once', () => {
+    leadership.onLost(() => told.push('lost'));
+    const keep = leadership.onLost(() => told.push('gone before'));
+    keep();
+    runFor(2 * electionMs);
+    // One that is found between two checks begins the count anew.
+    follow(2n);
+    runFor(electionMs);
+    follow(0n);
+    runFor(2 * electionMs);
+    expect(told).toEqual([]);
+    runFor(electionMs);
+    expect(told).toEqual(['lost']);
+    runFor(5 * electionMs);
+    expect(told).toEqual(['lost']);
+    // Without a leader still: who comes now is told at the next check.
+    leadership.onLost(() => told.push('late'));
+    runFor(electionMs);
+    expect(told).toEqual(['lost', 'late']);
+  });
+});
+
+it('changes are to another leader; the time of an election is that of the own one', () => {
+  expect([leadership.isLeader, leadership.lead]).toEqual([false, 0n]);
+  expect([follow(2n), follow(2n), follow(0n), follow(2n)]).toEqual([true, false, false, true]);
+  expect([leadership.changes, leadership.isLeader, leadership.electedMs]).toEqual([2, false, -Infinity]);
+  runFor(70);
+  const lead = { lead: 1n, state: StateType.Leader };
+  expect(leadership.update(lead)).toBe(true);
+  runFor(10);
+  expect(leadership.update(lead)).toBe(false);
+  expect([leadership.changes, leadership.isLeader, leadership.electedMs, leadership.lead]).toEqual([3, true, 70, 1n]);
+});

@@ -1,0 +1,86 @@
+// Large answers of the JSON gateway: whole, in pieces, no faster than the client takes them, and let go of when it leaves.
+import { expect, it } from 'vitest';
+import { RangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { HttpResponse } from '../../../../src/wire/http.ts';
+import { ResponseMemoryBudget, ChunkedJsonResponse } from '../../../../src/server/http/json-response.ts';
+import { messageToJsonChunks, messageToJson } from '../../../../src/server/http/proto-json.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+const list = (rows: number): RangeResponse =>
+  RangeResponse.decode(
+    RangeResponse.encode({
+      header: { clusterId: 5n, memberId: 7n, revision: 9, raftTerm: 2 },
+      kvs: Array.from({ length: rows }, (_, i) => ({ key: Buffer.from(`k${i}`), value: Buffer.alloc(1000, i), modRevision: i + 2 })),
+      count: rows,
+    }),
+  );
+
+class Client {
+  readonly written: string[] = [];
+  last: string | undefined;
+  room = true;
+  onDrain: (() => void) | undefined;
+  head(): void {}
+  write(text: string): boolean {
+    this.written.push(text);
+    return this.room;
+  }
+  /** @param text  the last piece */
+  close(text: string): void {
+    this.last = text;
+  }
+}
+
+function answer(client: Client, clock: FakeClock, reply: object): { readonly sending: ChunkedJsonResponse; readonly isOver: () => boolean } {
+  let over = 0;
+  const response = Object.assign(client, { end: (text: string) => client.close(text) }) as unknown as HttpResponse;
+  const sending = new ChunkedJsonResponse(clock, response, {}, messageToJsonChunks('etcdserverpb.RangeResponse', reply), () => over++);
+  return { sending, isOver: () => over === 1 };
+}
+
+it.each([0, 1, 3])('pieces of %d rows joined are the whole text, in a txn too', (rows) => {
+  const range = list(rows);
+  const txn = TxnResponse.decode(TxnResponse.encode({ succeeded: true, responses: [{ responseRange: range }, { responseRange: range }] }));
+  for (const [type, message] of [
+    ['etcdserverpb.RangeResponse', range],
+    ['etcdserverpb.RangeResponse', {}],
+    ['etcdserverpb.TxnResponse', txn],
+  ] as const)
+    expect([...messageToJsonChunks(type, message)].join('')).toBe(messageToJson(type, message));
+});
+
+it('a short answer is one text, which has its length', () => {
+  const client = new Client();
+  const reply = list(2);
+  const { sending, isOver } = answer(client, new FakeClock(), reply);
+  sending.send();
+  expect([client.written, client.last, isOver()]).toEqual([[], messageToJson('etcdserverpb.RangeResponse', reply), true]);
+});
+
+it('a long one waits for its client, who may leave', () => {
+  const reply = list(500);
+  for (const leaves of [false, true]) {
+    const client = new Client();
+    const clock = new FakeClock();
+    client.room = false;
+    const { sending, isOver } = answer(client, clock, reply);
+    sending.send();
+    while (clock.step());
+    expect([client.written.length, isOver()]).toEqual([1, false]);
+    if (leaves) sending.cancel();
+    client.room = true;
+    client.onDrain?.();
+    while (clock.step());
+    expect(isOver()).toBe(true);
+    if (leaves) expect([client.written.length, client.last]).toEqual([1, undefined]);
+    else expect(client.written.join('') + String(client.last)).toBe(messageToJson('etcdserverpb.RangeResponse', reply));
+  }
+});
+
+it('lists wait while others hold too much', () => {
+  const held = new ResponseMemoryBudget(1000);
+  held.bytes = 1000;
+  expect(held.isFull).toBe(false);
+  held.bytes++;
+  expect(held.isFull).toBe(true);
+});

@@ -1,0 +1,93 @@
+import { describe, expect, it } from 'vitest';
+import { createPprofHandler } from '../../../../src/server/http/pprof.ts';
+import { sleep } from '../../../support/wait.mjs';
+import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+
+let level = 'info';
+const log = {
+  level: () => level,
+  setLevel: (to: string) => {
+    if (!['debug', 'info'].includes(to)) return false;
+    level = to;
+    return true;
+  },
+};
+const serve = createPprofHandler({ argv: ['etcd', '--name=a'], log });
+
+function begin(path: string, asked?: AskedFor): { request: FakeRequest; response: FakeResponse } {
+  const [request, response] = [new FakeRequest(path, asked), new FakeResponse()];
+  serve(request, response);
+  return { request, response };
+}
+
+describe('/debug/pprof/', () => {
+  it.each([
+    ['', 200, 'Profiles of V8'],
+    ['cmdline', 200, 'etcd\0--name=a'],
+    ['goroutine?debug=1', 200, '\n'],
+    ['mutex', 404, 'no mutex profile in Node: there are no locks\n'],
+    ['nope', 404, 'Unknown profile\n'],
+    ['profile?seconds=0', 400, 'seconds must be above 0 and at most 600\n'],
+    ['profile?seconds=-1', 400, 'seconds must be'],
+    ['heap?seconds=601', 400, 'seconds must be'],
+    ['heap?seconds=x', 400, 'seconds must be'],
+  ])('%s: %i', (kind, status, text) => {
+    const { response } = begin(`/debug/pprof/${kind}`);
+    expect(response.seen).toEqual({ status, text: expect.stringContaining(text) as string });
+    expect(response.headers['content-type']).toBe(kind === '' ? 'text/html; charset=utf-8' : 'text/plain; charset=utf-8');
+    expect(begin(`/debug/pprof/${kind}`, { method: 'POST' }).response.status).toBe(405);
+  });
+
+  it.each([
+    ['profile', 'tsetcd.cpuprofile', 'samples'],
+    ['heap', 'tsetcd.heapprofile', 'head'],
+    ['allocs', 'tsetcd.heapprofile', 'head'],
+  ])('%s is taken for as long as somebody waits for it, one at a time', async (kind, file, part) => {
+    const { request, response } = begin(`/debug/pprof/${kind}${kind === 'heap' ? '' : '?seconds=600'}`);
+    const other = begin('/debug/pprof/heap?seconds=0.01').response;
+    expect(other.seen).toEqual({ status: 503, text: 'another profile is being taken\n' });
+    expect(await Promise.race([response.over, sleep(30).then(() => 'waits')])).toBe('waits');
+    request.onAbort?.();
+    await response.over;
+    expect([response.status, response.headers]).toEqual([
+      200,
+      { 'content-type': 'application/json', 'content-disposition': `attachment; filename="${file}"`, 'x-content-type-options': 'nosniff' },
+    ]);
+    expect(JSON.parse(response.text)).toHaveProperty(part);
+    // Behind the answer the next one may begin.
+    await new Promise((resolve) => setImmediate(resolve));
+  });
+
+  it('a profile ends by itself when its time is up', async () => {
+    const { response } = begin('/debug/pprof/heap?seconds=0.001');
+    await response.over;
+    expect(response.status).toBe(200);
+  });
+});
+
+describe('/debug/log/level', () => {
+  it('says the level and changes it', () => {
+    const path = '/debug/log/level';
+    expect(begin(path).response).toMatchObject({
+      status: 200,
+      headers: { 'content-type': 'application/json' },
+      text: '{"level":"info"}\n',
+    });
+    for (const [method, to] of [
+      ['PUT', 'debug'],
+      ['POST', 'info'],
+    ] as const) {
+      const { request, response } = begin(path, { method });
+      request.body('{"lev', `el":"${to}"}`);
+      expect([response.seen, level]).toEqual([{ status: 200, text: `{"level":"${to}"}\n` }, to]);
+    }
+    expect(begin(path, { method: 'DELETE' }).response.status).toBe(405);
+  });
+
+  it.each(['{"level":"loud"}', '{"level":1}', '{}', 'null', '{', ''])('refuses %s', (body) => {
+    const { request, response } = begin('/debug/log/level', { method: 'PUT' });
+    request.body(body);
+    expect(response.seen).toEqual({ status: 400, text: expect.stringContaining('must specify a level') as string });
+    expect(level).toBe('info');
+  });
+});

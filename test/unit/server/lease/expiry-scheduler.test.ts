@@ -1,0 +1,61 @@
+// When leases end on a new leader: those that coincide are spread, 750 a second, as etcd does.
+import { describe, expect, it } from 'vitest';
+import { LeaseExpiryScheduler } from '../../../../src/server/lease/expiry-scheduler.ts';
+
+/** Seconds after which leases of these TTLs end, each TTL so many times, in the order in which they are told. */
+function ends(ttls: readonly (readonly [ttl: number, count: number])[], { extendMs = 0, step = 10_000 } = {}): number[] {
+  const leases = ttls.flatMap(([ttl, count]) => Array.from({ length: count }, () => ({ owedTtl: ttl })));
+  const told: number[] = [];
+  const work = new LeaseExpiryScheduler(new Map(leases.entries()), extendMs, (_, ms) => told.push(ms / 1000));
+  let calls = 1;
+  while (!work.advance(step)) calls++;
+  // Each lease is looked at twice, to sort it and to give it its end.
+  expect(calls).toBe(Math.ceil((2 * leases.length + 2) / step));
+  return told;
+}
+
+describe('leases that end together', () => {
+  it('keep their end while there are fewer than a thousand', () => {
+    expect(new Set(ends([[60, 999]]))).toEqual(new Set([60]));
+  });
+
+  it('are pushed back from the 751st on, by as much as their number says', () => {
+    const told = ends([[60, 1500]]);
+    expect(new Set(told.slice(0, 750))).toEqual(new Set([60]));
+    expect(told[750]).toBeCloseTo(60 + 751 / 750, 6);
+    expect([told[1124], told[1499]]).toEqual([61.5, 62]);
+  });
+
+  it('take those along that end within the time they need', () => {
+    const told = ends([
+      [13, 1],
+      [11, 2],
+      [10, 900],
+      [20, 800],
+      [12, 1],
+    ]);
+    expect(told).toHaveLength(1704);
+    // The run that began at 10 s goes on for 1.2 s: the first one at 11 s is the 901st in it. It is pushed back by little, and the run ends with it.
+    expect(told[900]).toBeCloseTo(10 + 901 / 750, 6);
+    expect(told[901]).toBe(11);
+    // Then new ones begin.
+    expect(told.slice(902, 904)).toEqual([12, 13]);
+    expect([told[904], told[904 + 749]]).toEqual([20, 20]);
+    expect(told[904 + 750]).toBeCloseTo(20 + 751 / 750, 6);
+  });
+});
+
+it('all get the extension, the earliest first, in steps of any length', () => {
+  for (const step of [1, 7, 100])
+    expect(
+      ends(
+        [
+          [30, 2],
+          [5, 1],
+          [7, 1],
+        ],
+        { extendMs: 1500, step },
+      ),
+    ).toEqual([6.5, 8.5, 31.5, 31.5]);
+  expect(ends([])).toEqual([]);
+});

@@ -1,0 +1,155 @@
+// Whom a damaged row stops, what is said of it, and how the alarm is raised: without a store, whose rows are damaged when the test wants.
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { ProposalCallback } from '../../../../src/api/proposal.ts';
+import { errors, type Status } from '../../../../src/api/status.ts';
+import { utf8Text } from '../../../../src/base/bytes.ts';
+import { type LogFields, silentLog } from '../../../../src/base/log.ts';
+import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
+import { CorruptRowHandler, type CorruptRowHandlerOptions } from '../../../../src/server/maintenance/corrupt-row-handler.ts';
+import type { StoreCorruptError } from '../../../../src/store/backend.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+let clock: FakeClock;
+let hasPeers: boolean;
+/** What the bucket `meta` holds. */
+let meta: Map<string, Uint8Array>;
+let lines: { readonly message: string; readonly fields: LogFields }[];
+let proposed: { readonly request: unknown; readonly completion: ProposalCallback }[];
+/** What a walk over all rows meets: a sound row, a damaged one, or the end of its patience. */
+let found: ('sound' | StoreCorruptError | Error)[];
+let closed: number;
+let rows: CorruptRowHandler;
+
+const damaged = (offset: number, more: Partial<StoreCorruptError> = {}): StoreCorruptError =>
+  Object.assign(new Error('wrong checksum'), {
+    path: '1.seg',
+    offset,
+    key: undefined,
+    revision: undefined,
+    ...more,
+  }) as unknown as StoreCorruptError;
+const member = {
+  memberId: 1n,
+  propose: (request: unknown, _auth: undefined, completion: ProposalCallback) => void proposed.push({ request, completion }),
+};
+const run = (): void => {
+  while (clock.step(0));
+};
+const answer = (error?: Status): void => proposed.shift()?.completion.complete(error, undefined);
+
+beforeEach(() => {
+  clock = new FakeClock();
+  [hasPeers, meta, lines, proposed, found, closed] = [false, new Map(), [], [], [], 0];
+  const note = (message: string, fields: LogFields = {}): void => void lines.push({ message, fields });
+  rows = new CorruptRowHandler({
+    clock,
+    log: { ...silentLog, error: note, warn: note },
+    hasPeers: () => hasPeers,
+    backend: () => ({
+      get: (bucket: string, key: Uint8Array) => (bucket === 'meta' ? meta.get(utf8Text(key)) : undefined),
+      put: (bucket: string, key: Uint8Array, value: Uint8Array) => {
+        expect([bucket, meta.size]).toEqual(['meta', 0]);
+        meta.set(utf8Text(key), value);
+      },
+      scan: (from: number, to: number, { onCorrupt }: { readonly onCorrupt: (error: StoreCorruptError) => void }) => {
+        expect([from, to]).toEqual([0, Infinity]);
+        return {
+          next: () => {
+            for (let one = found.shift(); one !== undefined; one = found.shift()) {
+              if (one === 'sound') return { value: new Uint8Array(10) };
+              if (!('offset' in one)) throw one;
+              onCorrupt(one);
+            }
+            return undefined;
+          },
+          close: () => closed++,
+        };
+      },
+    }),
+  } as unknown as CorruptRowHandlerOptions);
+});
+
+describe('a member alone', () => {
+  it('raises the alarm and marks it as its own, so that a start serves the other rows', () => {
+    rows.bind(member, nullPeerTransport);
+    expect([rows.areServed, proposed]).toEqual([false, []]);
+    rows.met(damaged(5));
+    // Not in the middle of what met it.
+    expect(proposed).toEqual([]);
+    run();
+    expect(proposed.map((p) => p.request)).toEqual([{ alarm: { memberID: 1n, action: 1, alarm: 2 } }]);
+    expect(rows.areServed).toBe(true);
+    hasPeers = true;
+    expect(rows.areServed).toBe(false);
+  });
+
+  it('raises it once it is there, when the row was met before', () => {
+    rows.met(damaged(5));
+    run();
+    expect(proposed).toEqual([]);
+    rows.bind(member, nullPeerTransport);
+    expect(proposed).toHaveLength(1);
+  });
+
+  it('raises it again each second until that works, for a minute', () => {
+    rows.bind(member, nullPeerTransport);
+    rows.met(damaged(5));
+    run();
+    answer(errors.timeout);
+    clock.step(999);
+    expect(proposed).toEqual([]);
+    clock.step(1000);
+    answer();
+    expect(clock.step()).toBe(false);
+    rows.bind(member, nullPeerTransport);
+    let tries = 0;
+    for (; proposed.length > 0; tries++) {
+      answer(errors.timeout);
+      clock.step();
+    }
+    expect(tries).toBe(60);
+  });
+
+  it('looks for others once, and names each row once: by its place, and by its key', () => {
+    found = ['sound', damaged(5, { key: Buffer.from('k'), revision: { main: 7, sub: 0 } }), 'sound', damaged(9, { key: Buffer.from('l') })];
+    rows.met(damaged(5));
+    rows.met(damaged(5));
+    run();
+    rows.met(damaged(9, { key: Buffer.from('l') }));
+    run();
+    const place = { path: '1.seg', error: 'wrong checksum' };
+    expect(lines.map((line) => line.fields)).toEqual([
+      { ...place, offset: 5 },
+      { ...place, offset: 5, key: 'k', revision: 7 },
+      { ...place, offset: 9, key: 'l' },
+    ]);
+    expect([found, closed]).toEqual([[], 1]);
+  });
+
+  it('names a thousand', () => {
+    for (let i = 0; i < 1001; i++) rows.met(damaged(i));
+    expect(lines).toHaveLength(1000);
+  });
+
+  it('gives up a search that fails, with all that it had open', () => {
+    found = [new Error('disk gone'), 'sound'];
+    rows.met(damaged(5));
+    run();
+    expect(lines.at(-1)).toEqual({ message: 'the search for damaged rows was given up', fields: { error: 'disk gone' } });
+    expect([closed, found.length]).toEqual([1, 1]);
+  });
+
+  it('looks in slices: other work comes between', () => {
+    found = Array.from({ length: 2000 }, () => 'sound');
+    rows.met(damaged(5));
+    const { mono } = clock;
+    // Each look at the clock is a millisecond later.
+    clock.mono = () => ++clock.now;
+    for (let i = 0; i < 3; i++) clock.step();
+    clock.mono = mono;
+    expect(found.length).toBeGreaterThan(0);
+    expect(found.length).toBeLessThan(1950);
+    run();
+    expect([found.length, closed]).toEqual([0, 1]);
+  });
+});

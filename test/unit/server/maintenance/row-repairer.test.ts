@@ -1,0 +1,90 @@
+// Damaged rows that other members send: who is asked, how often, and what becomes of an answer.
+import { beforeEach, expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { PeerRowRepairer, type RepairableStore } from '../../../../src/server/maintenance/row-repairer.ts';
+import { StoreCorruptError, type Revision } from '../../../../src/store/backend.ts';
+import type { RowRepairResult } from '../../../../src/store/revlog/repair/row-repair.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+let clock: FakeClock;
+let lines: string[];
+let asked: { readonly revision: Revision; readonly each: (copy: Uint8Array | undefined) => void }[];
+/** How the store takes the next copies. */
+let results: RowRepairResult[];
+let store: RepairableStore;
+/** What the store finds in a place whose bytes do not name a row. */
+let lost: readonly StoreCorruptError[] | undefined;
+let rows: PeerRowRepairer;
+
+const damage = (offset: number, main = offset): StoreCorruptError =>
+  new StoreCorruptError({ path: '1.seg', offset, what: 'x', revision: { main, sub: 0 } });
+const copy = new Uint8Array(1);
+const newStore = (): RepairableStore => ({
+  repairRow: (_error, _copy, done) => done(results.shift() ?? 'repaired'),
+  lostRows: () => lost,
+});
+
+beforeEach(() => {
+  clock = new FakeClock();
+  [lines, asked, results, store] = [[], [], [], newStore()];
+  const note = (message: string): void => void lines.push(message);
+  rows = new PeerRowRepairer({ clock, log: { ...silentLog, info: note, warn: note, error: note }, store: () => store });
+  rows.bind({ row: (revision, each) => void asked.push({ revision, each }) });
+});
+
+it('asks once, however often the row is met, until a copy fits', () => {
+  results = ['unfit', 'failed', 'repaired'];
+  for (let i = 0; i < 3; i++) expect(rows.fetch(damage(5, 7))).toBe(true);
+  expect(asked).toEqual([]);
+  clock.step(0);
+  expect(asked.map((a) => a.revision)).toEqual([{ main: 7, sub: 0 }]);
+  for (const answer of [undefined, copy, copy, copy, copy]) asked[0]?.each(answer);
+  expect(lines).toEqual(['a row is damaged; fetching it from another member', 'repaired a damaged row with the copy of another member']);
+  while (clock.step());
+  expect(asked).toHaveLength(1);
+});
+
+it('waits as long as nobody answers, and gives up when nobody has the row; a minute later it asks anew', () => {
+  rows.fetch(damage(5));
+  for (let i = 0; i < 100; i++) clock.step();
+  expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
+  asked[0]?.each(undefined);
+  clock.step();
+  expect([asked.length, rows.fetch(damage(5))]).toEqual([100, false]);
+  // Too late: the member may be stopping for it.
+  asked[1]?.each(copy);
+  expect(lines.at(-1)).toContain('no other member has the damaged row');
+  clock.step();
+  expect(rows.fetch(damage(5))).toBe(true);
+});
+
+it('has the store find out which rows a place has taken that names none', () => {
+  const place = new StoreCorruptError({ path: '1.seg', offset: 5, what: 'x' });
+  lost = undefined;
+  expect(rows.fetch(place)).toBe(true);
+  lost = [damage(6), damage(7)];
+  expect(rows.fetch(place)).toBe(true);
+  clock.step(0);
+  expect(asked.map((a) => a.revision.main)).toEqual([6, 7]);
+  lost = [];
+  expect(rows.fetch(place)).toBeUndefined();
+});
+
+it('leaves a store alone that has replaced the damaged one', () => {
+  rows.fetch(damage(5));
+  store = newStore();
+  while (clock.step());
+  expect(asked).toEqual([]);
+  expect(rows.fetch(damage(5))).toBe(true);
+  clock.step(0);
+  expect(asked).toHaveLength(1);
+  rows.close();
+  while (clock.step());
+  expect(asked).toHaveLength(1);
+});
+
+it('fetches a hundred at a time', () => {
+  for (let i = 0; i < 150; i++) expect(rows.fetch(damage(i))).toBe(true);
+  clock.step(0);
+  expect(asked).toHaveLength(100);
+});

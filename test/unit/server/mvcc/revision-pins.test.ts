@@ -1,0 +1,50 @@
+// Compactions wait for the readers below them, and for no others.
+import { expect, it } from 'vitest';
+import { ReadRevisionPins } from '../../../../src/server/mvcc/revision-pins.ts';
+
+it('a compaction goes on when the last reader below it is done', () => {
+  const pins = new ReadRevisionPins();
+  const [three, five, seven] = [3, 5, 7].map((rev) => pins.pin(rev));
+  const ready: number[] = [];
+  const wait = (rev: number): void => pins.whenNoneBelow(rev, () => void ready.push(rev));
+  wait(3);
+  expect(ready).toEqual([3]);
+  for (const rev of [4, 6]) wait(rev);
+  expect([three, five, seven].map((pin) => pin !== undefined && pins.isAwaited(pin))).toEqual([true, true, false]);
+  if (three !== undefined) pins.release(three);
+  expect(ready).toEqual([3, 4]);
+  if (seven !== undefined) pins.release(seven);
+  expect(ready).toEqual([3, 4]);
+  if (five !== undefined) pins.release(five);
+  expect(ready).toEqual([3, 4, 6]);
+});
+
+it('a reader is told once that it is awaited, and may end there and then', () => {
+  const pins = new ReadRevisionPins();
+  const [first, second] = [pins.pin(1), pins.pin(2)];
+  const told: string[] = [];
+  first.onAwaited = () => {
+    told.push('first');
+    pins.release(first);
+  };
+  second.onAwaited = () => told.push('second');
+  pins.whenNoneBelow(2, () => told.push('2'));
+  expect(told).toEqual(['first', '2']);
+  pins.whenNoneBelow(3, () => told.push('3'));
+  pins.whenNoneBelow(4, () => told.push('4'));
+  expect(told).toEqual(['first', '2', 'second']);
+  pins.release(second);
+  expect(told).toEqual(['first', '2', 'second', '3', '4']);
+});
+
+it('nobody waits any more once the content was replaced', () => {
+  const pins = new ReadRevisionPins();
+  const old = pins.pin(1);
+  pins.whenNoneBelow(2, () => expect.unreachable());
+  pins.clear();
+  expect(pins.isAwaited(old)).toBe(false);
+  let ready = false;
+  pins.whenNoneBelow(9, () => (ready = true));
+  expect(ready).toBe(true);
+  pins.release(old);
+});

@@ -1,0 +1,31 @@
+// A map by keys is a map, and no part of it grows so large that growing takes long.
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { ShardedKeyMap } from '../../../../src/server/mvcc/sharded-key-map.ts';
+
+it('holds what a Map holds', () => {
+  const random = new SeededRandom(1);
+  const map = new ShardedKeyMap<number>();
+  const model = new Map<string, number>();
+  for (let i = 0; i < 60_000; i++) {
+    const key = `key/${random.u32() % 20_000}`;
+    if (random.u32() % 4 === 0) {
+      map.delete(key);
+      model.delete(key);
+    } else {
+      map.set(key, i);
+      model.set(key, i);
+    }
+  }
+  for (let i = 0; i < 20_000; i++) expect(map.get(`key/${i}`)).toBe(model.get(`key/${i}`));
+});
+
+it.each([
+  ['numbers at the end', (i: number) => `/registry/pods/default/pod-${i}`],
+  ['numbers of one length', (i: number) => `/registry/leases/${String(i).padStart(12, '0')}`],
+  ['a name behind the number', (i: number) => `/registry/${i}/status`],
+])('200,000 keys with %s lie in small maps', (_name, keyOf) => {
+  const map = new ShardedKeyMap<number>();
+  for (let i = 0; i < 200_000; i++) map.set(keyOf(i), i);
+  expect(map.largest).toBeLessThan(5000);
+});

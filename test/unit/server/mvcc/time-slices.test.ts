@@ -1,0 +1,43 @@
+// Long work leaves the loop to others every two milliseconds, and looks at the clock only now and then.
+import { describe, expect, it } from 'vitest';
+import { runInTimeSlices, TimeSliceBudget } from '../../../../src/server/mvcc/time-slices.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+describe('a slice', () => {
+  /** Rows of this size until the slice is over. */
+  const rowsOf = (bytes: number, until = 0): number => {
+    const budget = new TimeSliceBudget(new FakeClock({ startMs: 1000 }), until);
+    for (let rows = 1; ; rows++) if (rows > 1000 || budget.spend(bytes)) return rows;
+  };
+
+  it.each([
+    [0, 32],
+    [2047, 32],
+    [2048, 16],
+    [100_000, 1],
+  ])('looks at the clock after rows of %i bytes: %i of them', (bytes, rows) => {
+    expect(rowsOf(bytes)).toBe(rows);
+  });
+
+  it('goes on while there is time, and ends with it', () => {
+    const clock = new FakeClock({ startMs: 1000 });
+    const now = clock.mono();
+    expect(rowsOf(0, Infinity)).toBeGreaterThan(1000);
+    expect([new TimeSliceBudget(clock, now + 1).isSpent(), new TimeSliceBudget(clock, now).isSpent()]).toEqual([false, true]);
+    // The next look comes as many rows later.
+    const budget = new TimeSliceBudget(clock, now);
+    const looks = Array.from({ length: 96 }, () => budget.spend(0)).flatMap((over, i) => (over ? [i + 1] : []));
+    expect(looks).toEqual([32, 64, 96]);
+  });
+});
+
+it('the first slice runs at once, each further one in a turn of its own, for two milliseconds', () => {
+  const clock = new FakeClock({ startMs: 1000 });
+  const given: number[] = [];
+  runInTimeSlices(clock, { slice: (until) => (given.push(until - clock.mono()), given.length === 3) });
+  expect([given, clock.deferredCount]).toEqual([[2], 1]);
+  clock.turn();
+  expect([given, clock.deferredCount]).toEqual([[2, 2], 1]);
+  clock.turn();
+  expect([given, clock.idle]).toEqual([[2, 2, 2], true]);
+});

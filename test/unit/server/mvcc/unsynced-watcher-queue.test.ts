@@ -1,0 +1,35 @@
+// Held against a plain list under random entering, leaving and taking.
+import { expect, test } from 'vitest';
+import { SeededRandom } from '../../../../src/base/random.ts';
+import { watcherBucketRevisions, UnsyncedWatcherQueue } from '../../../../src/server/mvcc/unsynced-watcher-queue.ts';
+import type { Watcher } from '../../../../src/server/mvcc/watcher.ts';
+
+const bucketOf = (w: Watcher): number => Math.floor(w.nextRev / watcherBucketRevisions);
+
+test.each([1, 2, 3])('seed %d', (seed) => {
+  const random = new SeededRandom(seed);
+  const pick = (n: number): number => random.u32() % n;
+  const waiting = new UnsyncedWatcherQueue();
+  const model = new Set<Watcher>();
+  for (let i = 0; i < 5000; i++) {
+    const step = pick(5);
+    if (step < 3) {
+      const w = { nextRev: pick(40 * watcherBucketRevisions), waitingAt: -1 } as Watcher;
+      waiting.add(w);
+      model.add(w);
+    } else if (model.size > 0) {
+      const w = step === 3 ? ([...model][pick(model.size)] as Watcher) : waiting.peek(pick(2) === 0 ? 'oldest' : 'newest');
+      if (w === undefined) throw new Error('somebody waits');
+      waiting.delete(w);
+      // Leaving twice changes nothing.
+      waiting.delete(w);
+      expect(model.delete(w)).toBe(true);
+    }
+    expect(waiting.size).toBe(model.size);
+    const buckets = [...model].map(bucketOf);
+    const oldest = waiting.peek('oldest');
+    const newest = waiting.peek('newest');
+    expect(oldest && bucketOf(oldest)).toBe(model.size === 0 ? undefined : Math.min(...buckets));
+    expect(newest && bucketOf(newest)).toBe(model.size === 0 ? undefined : Math.max(...buckets));
+  }
+});

@@ -1,0 +1,85 @@
+// The peers' side of a member, put together: what it says of itself, and that nothing of it goes on after its end.
+import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
+import { expect, it } from 'vitest';
+import { silentLog } from '../../../../src/base/log.ts';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { MetricsRegistry } from '../../../../src/base/metrics.ts';
+import { newRaftMessage } from '../../../../src/raft/message.ts';
+import { MessageType } from '../../../../src/raft/types.ts';
+import type { Member } from '../../../../src/server/consensus/member.ts';
+import { writeMemberTimestamps } from '../../../../src/server/membership/member-timestamps.ts';
+import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
+import { createPeerNetwork } from '../../../../src/server/peer/peer-network.ts';
+import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
+import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import { configOf } from '../bootstrap/harness.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+
+it('serves the member that it is bound to, until it is closed', () => {
+  const clock = new FakeClock({ wallOffsetMs: 0 });
+  const disk = new MemoryDisk(clock);
+  let threads = 0;
+  disk.thread = () => (threads++, { submit: () => undefined, pending: 0, close: () => threads-- });
+  disk.mkdir('member', 0o700);
+  writeMemberTimestamps(disk, 'member/forced-out', { title: '', ids: new Map([[2n, 10]]) });
+  clock.now = 100_000;
+  const side = createPeerNetwork({
+    config: configOf(),
+    clock,
+    log: silentLog,
+    disk,
+    registry: new MetricsRegistry(),
+    memberId: 1n,
+    clusterId: 9n,
+    serverVersion: '3.7.1',
+    memberDir: 'member',
+    snapDir: 'snap',
+    databasePath: String,
+    rowCopy: () => undefined,
+    buildIndex: () => Promise.resolve(),
+    times: () => new RevisionTimesTable(),
+    timesFrom: () => [].values(),
+    tls: undefined,
+    onRemoved: () => undefined,
+    meeting: undefined,
+  });
+  const { transport } = side;
+  const message = { ...newRaftMessage(MessageType.MsgHeartbeat, 1n), from: 2n };
+  expect(transport.receive(message)).toBe(raftNotRunningMessage);
+  expect(transport.own.peerUrls()).toEqual(['http://localhost:2380']);
+  const stepped: unknown[] = [];
+  side.bind({
+    memberId: 1n,
+    cluster: {
+      members: () => [{}],
+      member: () => ({ peerUrls: ['http://moved:1'] }),
+      isRemoved: () => false,
+      isDurablyRemoved: (id: bigint) => id === 3n,
+    },
+    step: (m: unknown) => stepped.push(m),
+    clock,
+    random: { u64: () => 7n },
+  } as unknown as Member);
+  expect(transport.own.peerUrls()).toEqual(['http://moved:1']);
+  expect([transport.receive(message), transport.receive({ ...message, from: 3n }), stepped.length]).toEqual([undefined, removedSenderMessage, 1]);
+  // A member tells which others it has removed when it was forced to go on alone.
+  const told: unknown[] = [];
+  const ask = (): void =>
+    side.handler(
+      { method: 'GET', path: '/members/own-id', headers: new Map() } as unknown as HttpRequest,
+      {
+        head: (_status: number, sent: Record<string, string>) => told.push(sent['x-forced-out'], sent['x-gone-on-without']),
+        end: () => undefined,
+      } as unknown as HttpResponse,
+    );
+  ask();
+  expect(told).toEqual(['2 90', undefined]);
+  // A snapshot that begins has a disk thread started.
+  const headers = new Map(
+    Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [name.toLowerCase(), value]),
+  );
+  side.handler({ method: 'POST', path: '/raft/snapshot', headers } as unknown as HttpRequest, {} as HttpResponse);
+  expect(threads).toBe(1);
+  side.close();
+  expect([transport.receive(message), clock.step(), threads]).toEqual([raftNotRunningMessage, false, 0]);
+});

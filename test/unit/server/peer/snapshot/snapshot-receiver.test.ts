@@ -1,0 +1,191 @@
+// A database that another member sends: its file has its name when it is whole and durable, and nothing is left of one that was cut off.
+import { describe, expect, it } from 'vitest';
+import { MessageCodec } from '../../../../../src/api/gen/raftpb.ts';
+import { type Message, MessageType } from '../../../../../src/raft/types.ts';
+import { type SnapshotReceiveError, receiveSnapshot } from '../../../../../src/server/peer/snapshot/snapshot-receiver.ts';
+import type { HttpRequest } from '../../../../../src/wire/http.ts';
+import { FaultyDisk } from '../../../../support/faulty-disk.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
+
+const snapshot = (index: number, data = Buffer.alloc(500, 'm')): Message => ({
+  ...MessageCodec.create(),
+  type: MessageType.MsgSnap,
+  snapshot: { data, metadata: { index, term: 2, confState: undefined } },
+});
+
+/** The message behind its length, as it stands in front of the database. */
+function framed(message: Message): Buffer {
+  const body = MessageCodec.encode(message);
+  const length = Buffer.alloc(8);
+  length.writeBigUInt64BE(BigInt(body.length));
+  return Buffer.concat([length, body]);
+}
+
+interface Outcome {
+  readonly error: SnapshotReceiveError | undefined;
+  readonly index: number | undefined;
+  readonly bytes: number;
+}
+
+/** One transfer, and what was told of it. */
+class Transfer {
+  readonly clock = new FakeClock();
+  readonly disk = new FaultyDisk(this.clock);
+  readonly outcomes: Outcome[] = [];
+  readonly begun: (number | undefined)[] = [];
+  saved = 0;
+  paused = false;
+  /** Files that are open. */
+  open = 0;
+  readonly request = {
+    pause: () => (this.paused = true),
+    resume: () => (this.paused = false),
+  } as unknown as HttpRequest;
+
+  constructor() {
+    this.disk.mkdir('snap', 0o700);
+    const opening = this.disk.open.bind(this.disk);
+    this.disk.open = (path, how) => {
+      const file = opening(path, how);
+      this.open++;
+      return { ...file, close: () => (this.open--, file.close()) };
+    };
+    const options = {
+      disk: this.disk,
+      thread: this.disk.thread(),
+      dir: 'snap',
+      temporary: 'tmp-1',
+      databasePath: (index: number) => `snap/${index}.snap.db`,
+      begins: (m: Message) => this.begun.push(m.snapshot?.metadata?.index),
+      saved: () => this.saved++,
+    };
+    receiveSnapshot(this.request, options, (error, message, bytes) =>
+      this.outcomes.push({ error, index: message?.snapshot?.metadata?.index, bytes }),
+    );
+  }
+
+  send(bytes: Uint8Array, pieceBytes = bytes.length): this {
+    for (let at = 0; at < bytes.length; at += pieceBytes) this.request.onData?.(bytes.subarray(at, at + pieceBytes));
+    return this;
+  }
+
+  /** Has the disk's thread report what it has done. */
+  settle(): this {
+    while (this.clock.step());
+    return this;
+  }
+
+  content(path: string): Buffer {
+    const file = this.disk.open(path, { write: false });
+    const bytes = Buffer.alloc(file.size());
+    file.read(bytes, 0);
+    return bytes;
+  }
+}
+
+describe('a received database', () => {
+  const database = Buffer.from(Array.from({ length: 5000 }, (_, i) => i & 255));
+
+  it.each([1, 7, 8, 9, 512, 1 << 20])('is whole, however the bytes come: %i at a time', (pieceBytes) => {
+    const t = new Transfer().send(Buffer.concat([framed(snapshot(42)), database]), pieceBytes).settle();
+    expect([t.begun, t.outcomes, t.disk.list('snap')]).toEqual([[42], [], ['tmp-1']]);
+    t.request.onEnd?.();
+    expect(t.outcomes).toEqual([]);
+    t.settle();
+    expect(t.outcomes).toEqual([{ error: undefined, index: 42, bytes: database.length }]);
+    expect([t.saved, t.open, t.disk.list('snap')]).toEqual([1, 0, ['42.snap.db']]);
+    expect(t.content('snap/42.snap.db').equals(database)).toBe(true);
+    // The connection may break after its request is done.
+    t.request.onAbort?.();
+    expect([t.outcomes.length, t.disk.list('snap')]).toEqual([1, ['42.snap.db']]);
+  });
+
+  it('has nothing of a file that was there before', () => {
+    const t = new Transfer();
+    const file = t.disk.open('snap/tmp-1', { write: true, create: true });
+    file.write(Buffer.alloc(10_000, 'x'), 0);
+    t.send(framed(snapshot(42)))
+      .send(database)
+      .request.onEnd?.();
+    t.settle();
+    expect(t.content('snap/42.snap.db').equals(database)).toBe(true);
+  });
+
+  it('comes no faster than the disk takes it', () => {
+    const t = new Transfer().send(framed(snapshot(42)));
+    expect(t.begun).toEqual([42]);
+    const mebibyte = Buffer.alloc(1 << 20);
+    for (let i = 0; i < 4; i++) t.send(mebibyte);
+    expect(t.paused).toBe(false);
+    t.send(mebibyte.subarray(0, 1));
+    expect(t.paused).toBe(true);
+    t.settle();
+    expect(t.paused).toBe(false);
+  });
+
+  it.each<[string, (t: Transfer) => unknown, Partial<SnapshotReceiveError> & { text?: string }]>([
+    ['breaks off', (t) => t.request.onAbort?.(), { kind: 'aborted' }],
+    [
+      'does not fit on the disk',
+      (t) => ((t.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined)), t.send(database)),
+      { kind: 'save' },
+    ],
+    ['cannot be synced', (t) => ((t.disk.fault = (op) => (op === 'sync' ? 'EIO' : undefined)), t.request.onEnd?.()), { kind: 'save' }],
+    [
+      'cannot have its name',
+      (t) => ((t.disk.fault = (op) => (op === 'rename' ? 'EIO' : undefined)), t.request.onEnd?.()),
+      { kind: 'save' },
+    ],
+  ])('that %s leaves no file, and is told once', (_, strike, error) => {
+    const t = new Transfer()
+      .send(framed(snapshot(42)))
+      .send(database)
+      .settle();
+    t.paused = true;
+    strike(t);
+    t.settle();
+    expect(t.outcomes).toMatchObject([{ error, index: undefined }]);
+    expect([t.disk.list('snap'), t.open, t.saved]).toEqual([[], 0, 0]);
+    // What still comes is read and dropped, so that the sender gets its answer.
+    expect(t.paused).toBe(false);
+    t.send(database).request.onEnd?.();
+    t.request.onAbort?.();
+    t.settle();
+    expect([t.outcomes.length, t.paused, t.disk.list('snap')]).toEqual([1, false, []]);
+  });
+});
+
+describe('what is no snapshot', () => {
+  const sized = (bytes: number): Buffer => {
+    const head = Buffer.alloc(8);
+    head.writeBigUInt64BE(BigInt(bytes));
+    return head;
+  };
+  const limit = 64 * 1024 * 1024;
+
+  it.each<[string, Buffer, SnapshotReceiveError]>([
+    ['a message longer than any', sized(limit + 1), { kind: 'decode', text: 'error limit exceeded' }],
+    ['a message that is none', Buffer.concat([sized(2), Buffer.from([0xff, 0xff])]), { kind: 'decode', text: 'unexpected EOF' }],
+    ['a message of another type', framed({ ...snapshot(42), type: MessageType.MsgApp }), { kind: 'type' }],
+    ['a message without its snapshot', framed({ ...snapshot(42), snapshot: undefined }), { kind: 'type' }],
+    ['a snapshot of nothing', framed(snapshot(0)), { kind: 'type' }],
+  ])('%s is refused before a file is made', (_, bytes, error) => {
+    const t = new Transfer().send(bytes).settle();
+    expect(t.outcomes).toEqual([{ error, index: undefined, bytes: 0 }]);
+    expect([t.begun, t.disk.list('snap')]).toEqual([[], []]);
+  });
+
+  it('a request that ends within the message', () => {
+    const t = new Transfer().send(sized(limit)).send(Buffer.alloc(10));
+    expect(t.outcomes).toEqual([]);
+    t.request.onEnd?.();
+    expect(t.outcomes).toEqual([{ error: { kind: 'decode', text: 'unexpected EOF' }, index: undefined, bytes: 0 }]);
+  });
+
+  it('a disk that makes no file', () => {
+    const t = new Transfer();
+    t.disk.fault = (op) => (op === 'open' ? 'EMFILE' : undefined);
+    t.send(framed(snapshot(42))).settle();
+    expect(t.outcomes).toMatchObject([{ error: { kind: 'save' }, bytes: 0 }]);
+  });
+});

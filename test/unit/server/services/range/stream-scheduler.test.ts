@@ -1,0 +1,93 @@
+import { beforeEach, expect, it } from 'vitest';
+import { streamStarvationMs, type ScheduledRangeStream, RangeStreamScheduler } from '../../../../../src/server/services/range/stream-scheduler.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
+
+let clock: FakeClock;
+let turns: RangeStreamScheduler;
+let steps: string;
+beforeEach(() => {
+  clock = new FakeClock({ startMs: 1000 });
+  turns = new RangeStreamScheduler(clock);
+  steps = '';
+});
+
+/** Sends one row a step, and then has the state `after`. */
+class Stream implements ScheduledRangeStream {
+  state: ScheduledRangeStream['state'] = 'ready';
+  after: ScheduledRangeStream['state'] = 'ready';
+  connection: object = {};
+  readySinceMs = clock.mono();
+  rowsLeft: number;
+  readonly #name: string;
+
+  constructor(name: string, rows: number, more: Partial<Stream> = {}) {
+    this.#name = name;
+    this.rowsLeft = rows;
+    Object.assign(this, more);
+    turns.add(this);
+  }
+
+  step(): void {
+    steps += this.#name;
+    this.readySinceMs = clock.mono();
+    this.state = --this.rowsLeft === 0 ? 'over' : this.after;
+  }
+}
+
+it('finishes the streams one after the other, the shortest first', () => {
+  clock.msPerRead = 1;
+  for (const [name, rows] of Object.entries({ a: 5, b: 5, c: 2 })) new Stream(name, rows);
+  clock.drain();
+  expect(steps).toBe('ccaaaaabbbbb');
+  expect(clock.idle).toBe(true);
+});
+
+it('gives a hundred streams together the time of one turn', () => {
+  for (let i = 0; i < 100; i++) new Stream('x', 1000);
+  clock.msPerRead = 0.25;
+  clock.turn();
+  // Each step looks at the clock twice.
+  expect(steps).toHaveLength(8);
+});
+
+it('reads nothing more for a connection that is busy with a shorter stream', () => {
+  const first = new Stream('a', 2, { after: 'sending' });
+  new Stream('b', 3, { connection: first.connection });
+  new Stream('c', 4);
+  clock.drain();
+  expect(steps).toBe('acccc');
+  first.state = 'ready';
+  turns.wake();
+  clock.drain();
+  expect(steps).toBe('accccabbb');
+});
+
+it('goes on with the others when the client stops reading that stream', () => {
+  const unread = new Stream('a', 2, { after: 'sending' });
+  new Stream('b', 3, { connection: unread.connection });
+  clock.drain();
+  unread.state = 'held';
+  clock.settle();
+  expect(steps).toBe('abbb');
+});
+
+it('lets a long stream send although shorter ones keep its connection busy', () => {
+  const short = new Stream('a', 2, { after: 'sending' });
+  const long = new Stream('b', 1000, { connection: short.connection, after: 'sending' });
+  const sinceMs = long.readySinceMs;
+  clock.settle(() => steps === 'ab', 1000);
+  expect(clock.mono() - sinceMs).toBe(streamStarvationMs);
+});
+
+it('leaves every second turn to the shortest stream while others starve, and serves those in order', () => {
+  const starving = (name: string, rows: number, ms: number): Stream =>
+    new Stream(name, rows, { after: 'held', readySinceMs: clock.mono() - streamStarvationMs - ms });
+  starving('b', 100, 2);
+  starving('a', 200, 3);
+  starving('c', 50, 1);
+  new Stream('x', 3);
+  // Each step takes a whole turn.
+  clock.msPerRead = 4;
+  clock.drain();
+  expect(steps).toBe('axbxcx');
+});

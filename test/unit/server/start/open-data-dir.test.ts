@@ -1,0 +1,59 @@
+// What lies in a data directory decides whether a start may touch it.
+import { describe, expect, it } from 'vitest';
+import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
+import type { ServerOptions } from '../../../../src/server/server.ts';
+import { prepareDataDir } from '../../../../src/server/start/open-data-dir.ts';
+import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
+import { clock, configOf, startOn } from '../bootstrap/harness.ts';
+
+const urls = new PeerUrlComparer(clock, () => Promise.resolve(undefined));
+const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 1, argv: [] };
+const optionsOn = (disk: MemoryDisk, args: readonly string[] = []): ServerOptions =>
+  ({ config: configOf(args), disk, clock, log: silentLog, runtime }) as unknown as ServerOptions;
+
+/** The directory of a member that was stopped in order, with only these files for its store. */
+async function leftWith(keep: RegExp): Promise<MemoryDisk> {
+  const disk = new MemoryDisk(clock);
+  const member = await startOn(disk);
+  await member.client.put('k', 'of etcd');
+  await member.stop();
+  for (const name of disk.list('data/member/snap'))
+    if (name.startsWith('db') && !keep.test(name)) disk.removeTree(`data/member/snap/${name}`);
+  return disk;
+}
+
+describe('a bbolt file in the store’s place', () => {
+  it('that was never ours is left alone, unless the program was called as etcd', async () => {
+    const disk = await leftWith(/^db$/);
+    const undo: CleanupStack = [];
+    await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(/is a bbolt file of etcd.* --data-dir data --to NEW/);
+    // The lock was taken before, and can be given back.
+    await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow('in use');
+    for (const step of undo) await step();
+    expect(disk.stat('data/member/snap/db')?.isDirectory).toBe(false);
+    const member = await startOn(disk, { upgradesEtcd: true, databaseFile: false });
+    expect(await member.client.getText('k')).toBe('of etcd');
+    await member.stop();
+    expect(disk.stat('data/member/snap/db')?.isDirectory).toBe(true);
+  });
+
+  it('that we left, and others have changed, is taken over', async () => {
+    const member = await startOn(await leftWith(/^db(\.exported)?$/));
+    expect(await member.client.getText('k')).toBe('of etcd');
+    await member.stop();
+  });
+});
+
+it('the initial cluster matters to a new member alone', async () => {
+  const strange = ['--initial-cluster=other=http://localhost:2380'];
+  const disk = new MemoryDisk(clock);
+  await expect(prepareDataDir(optionsOn(disk, strange), urls, [])).rejects.toThrow(`couldn't find local name`);
+  expect(disk.stat('data')).toBeUndefined();
+  const member = await startOn(disk);
+  await member.stop();
+  const undo: CleanupStack = [];
+  expect(await prepareDataDir(optionsOn(disk, strange), urls, undo)).toMatchObject({ initialized: true, paths: { walDir: 'data/member/wal' } });
+  for (const step of undo) await step();
+});

@@ -1,0 +1,10 @@
+import { expect, it } from 'vitest';
+import { WatchSendMetrics } from '../../../../src/server/times/watch-send-metrics.ts';
+
+it('the time of a delivery is counted in whole, and shared by its events', () => {
+  const times = new WatchSendMetrics();
+  times.delivered(4, 2);
+  expect([times.events.sum, times.perEvent.sum]).toEqual([0.002, 0.0005]);
+  // From a millisecond to eight seconds.
+  expect([times.events.bounds[0], times.events.bounds.at(-1)]).toEqual([0.001, 8.192]);
+});

@@ -1,0 +1,266 @@
+// Background work that the disk refuses (no room, no descriptors, a bad sector) is given up and tried again; only commits end the member.
+import { describe, expect, it } from 'vitest';
+import type { DiskError, DiskThread } from '../../../../../src/base/disk.ts';
+import type { Log } from '../../../../../src/base/log.ts';
+import { SeededRandom } from '../../../../../src/base/random.ts';
+import { FaultyDisk, type FaultyOp } from '../../../../support/faulty-disk.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
+import { Model, type Op, compare, drawOp, drive, kvBytes, open, settle, turns } from '../harness.ts';
+
+const dir = '/data/snap/db';
+
+interface Run {
+  readonly warnings: string[];
+  readonly struck: number;
+}
+
+/** Random changes with commits, compactions and a defragmentation, while the disk fails where `fault` says, and after it has come round. */
+async function run(seed: number, code: string, hits: (op: FaultyOp, path: string, isNew: () => boolean) => boolean): Promise<Run> {
+  const random = new SeededRandom(seed);
+  const clock = new FakeClock();
+  const disk = new FaultyDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  const warnings: string[] = [];
+  const log = {
+    debug() {},
+    info() {},
+    warn: (text: string) => warnings.push(text),
+    error() {},
+    fatal() {},
+    debugEnabled: false,
+  } as unknown as Log;
+  const ended: DiskError[] = [];
+  const backend = open(disk, clock, { log, onError: (error) => ended.push(error) });
+  const model = new Model();
+  const change = async (n: number): Promise<void> => {
+    for (let i = 0; i < n; i++) {
+      const op = drawOp(random, model, { keys: 60, valueBytes: 300 });
+      model.apply(op);
+      drive(backend, op, model.index);
+      if (i % 20 === 19) await turns(clock, 30);
+    }
+  };
+  await change(200);
+  let struck = 0;
+  disk.fault = (op, path) => {
+    if (!hits(op, path, () => !disk.list(dir).includes(path.slice(dir.length + 1)))) return undefined;
+    struck++;
+    return code;
+  };
+  await change(400);
+  await settle(clock, backend.defragment()).catch((error: unknown) => expect(error).toBeInstanceOf(Error));
+  await change(100);
+  compare(backend, model, random);
+  expect(ended).toEqual([]);
+  for (let i = 0; i < 1000 && (backend.stats.rewriting || backend.stats.bulkJobs > 0); i++) await turns(clock, 1);
+  disk.fault = () => undefined;
+  const leftovers = (): string[] => disk.list(dir).filter((name) => name.endsWith('.tmp'));
+  expect(leftovers().length, 'at most what could not be removed').toBeLessThanOrEqual(code === 'EIO' ? 50 : 0);
+  // Half a minute later it goes on by itself.
+  for (let i = 0; i < 3; i++) {
+    clock.now += 31_000;
+    await change(60);
+  }
+  await settle(clock, backend.defragment());
+  expect(backend.stats.deadBytes).toBeLessThan(3000);
+  compare(backend, model, random);
+  await settle(clock, backend.close());
+  const again = open(disk, clock);
+  compare(again, model, random);
+  expect(leftovers()).toEqual([]);
+  again.abandon();
+  expect(ended).toEqual([]);
+  return { warnings, struck };
+}
+
+describe('the member goes on', () => {
+  const cases: [string, string, string, (op: FaultyOp, path: string, isNew: () => boolean) => boolean][] = [
+    [
+      'no room for rewrites',
+      'ENOSPC',
+      'segments of the log are not rewritten for now',
+      (op, path) => op === 'write' && path.endsWith('.seg.tmp'),
+    ],
+    [
+      'no descriptor for rewrites',
+      'EMFILE',
+      'segments of the log are not rewritten for now',
+      (op, path) => op === 'open' && path.endsWith('.seg.tmp'),
+    ],
+    [
+      'rewritten files that cannot be synced',
+      'EIO',
+      'segments of the log are not rewritten for now',
+      (op, path) => op === 'sync' && path.endsWith('.seg.tmp'),
+    ],
+    [
+      'rewritten files that get no name',
+      'ENOSPC',
+      'segments of the log are not rewritten for now',
+      (op, path) => op === 'rename' && path.endsWith('.seg.tmp'),
+    ],
+    ['no room for the index', 'ENOSPC', 'the index is not written for now', (op, path) => op === 'write' && path.includes('/index')],
+    ['an index that cannot be synced', 'EIO', 'the index is not written for now', (op, path) => op === 'sync' && path.includes('/index')],
+    [
+      'no descriptor for a checkpoint',
+      'EMFILE',
+      'the index is not written for now',
+      (op, path) => op === 'open' && path.endsWith('index.ckpt.tmp'),
+    ],
+    [
+      'no new segment',
+      'ENOSPC',
+      'the last log segment goes on: the next one cannot be made',
+      (op, path, isNew) => op === 'open' && path.endsWith('-0000.seg') && isNew(),
+    ],
+    ['nothing is removed', 'EIO', 'a log segment that was replaced is still there', (op) => op === 'unlink'],
+  ];
+  for (const [what, code, warning, hits] of cases)
+    it(what, async () => {
+      const { warnings, struck } = await run(3, code, hits);
+      expect(struck).toBeGreaterThan(0);
+      expect(warnings).toContain(warning);
+    });
+});
+
+it('a rewritten file that has its name, and a folder that cannot be synced, is removed again before anything else dies', async () => {
+  const clock = new FakeClock();
+  const disk = new FaultyDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  const backend = open(disk, clock);
+  const model = new Model();
+  const random = new SeededRandom(5);
+  const change = async (n: number): Promise<void> => {
+    for (let i = 0; i < n; i++) {
+      const op = drawOp(random, model, { keys: 60, valueBytes: 300 });
+      model.apply(op);
+      drive(backend, op, model.index);
+      if (i % 20 === 19) await turns(clock, 30);
+    }
+  };
+  await change(300);
+  let named: string | undefined;
+  disk.fault = (op, path) => {
+    if (op === 'rename' && path.endsWith('.seg.tmp')) named ??= path.slice(0, -4);
+    else if (op === 'syncDir' && named !== undefined) {
+      disk.fault = () => undefined;
+      return 'EIO';
+    }
+    return undefined;
+  };
+  await expect(settle(clock, backend.defragment())).rejects.toThrow('syncDir');
+  expect(named).toBeDefined();
+  expect(disk.stat(named as string)).toBeUndefined();
+  await change(100);
+  compare(backend, model, random);
+  backend.abandon();
+  clock.clear();
+  const again = open(disk, clock);
+  expect(again.consistentIndex).toBeGreaterThan(300);
+  again.abandon();
+});
+
+it('a disk that is nearly full gets its space back, a segment at a time, the emptiest first', async () => {
+  const clock = new FakeClock();
+  const disk = new FaultyDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  const segmentBytes = 16 * 1024;
+  const backend = open(disk, clock, { segmentBytes });
+  const used = (): number =>
+    disk
+      .list(dir)
+      .filter((name) => name.includes('.seg'))
+      .reduce((sum, name) => sum + (disk.stat(`${dir}/${name}`)?.bytes ?? 0), 0);
+  const model = new Model();
+  const write = async (name: string, bytes: number): Promise<void> => {
+    const key = Buffer.from(name);
+    const op: Op = {
+      kind: 'write',
+      main: model.main + 1,
+      rows: [{ key, tombstone: false, kv: kvBytes(key, model.main + 1, Buffer.alloc(bytes), 0n), lease: 0n }],
+    };
+    model.apply(op);
+    drive(backend, op, model.index);
+    await turns(clock, 3);
+  };
+  // Of each segment less stays than of the one before.
+  for (let part = 0; part < 8; part++) for (let i = 0; i < 40; i++) await write(i % 20 < 8 - part ? `stays ${part} ${i}` : 'busy', 400);
+  for (let i = 0; i < 40; i++) await write(`end ${i}`, 400);
+  const size = used() + segmentBytes / 4 + 6000;
+  const asked: number[] = [];
+  disk.freeBytes = () => {
+    asked.push(size - used());
+    return size - used();
+  };
+  const before = used();
+  const kill: Op = { kind: 'kill', kills: model.compaction(model.main) };
+  model.apply(kill);
+  drive(backend, kill, model.index);
+  for (let i = 0; i < 3000; i++) await turns(clock, 1);
+  expect(asked.length, 'one segment after the other').toBeGreaterThan(2);
+  expect(used()).toBeLessThan(before - 2 * segmentBytes);
+  compare(backend, model, new SeededRandom(1));
+  await settle(clock, backend.close());
+});
+
+it('a store that nobody writes to comes to rest, whatever the image of its small buckets measures', async () => {
+  for (const count of [60, 110, 120, 121]) {
+    const clock = new FakeClock();
+    const disk = new FaultyDisk(clock);
+    disk.mkdir('/data/snap', 0o700);
+    const backend = open(disk, clock, { segmentBytes: 4096 });
+    for (let i = 0; i < count; i++) backend.put('lease', Buffer.from(`k${i}`), Buffer.alloc(3800));
+    backend.setConsistentIndex(1, 1);
+    await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
+    for (let i = 0; i < 2000 && clock.step(60_000); i++) for (let k = 0; k < 8; k++) await Promise.resolve();
+    expect(clock.step(60_000), `${count} entries, ${backend.stats.segments} segments`).toBe(false);
+    backend.abandon();
+  }
+});
+
+/** Its background thread takes its time, as large files do. */
+class SlowDisk extends FaultyDisk {
+  readonly #time: FakeClock;
+
+  constructor(clock: FakeClock) {
+    super(clock);
+    this.#time = clock;
+  }
+
+  override thread(name = ''): DiskThread {
+    const thread = super.thread();
+    if (name !== 'revlog-bulk') return thread;
+    return {
+      submit: (ops, done) => void this.#time.after(50, () => thread.submit(ops, done)),
+      get pending() {
+        return thread.pending;
+      },
+      close: () => thread.close(),
+    };
+  }
+}
+
+it('a store that is closed while its index cannot be written does not wait for ever', async () => {
+  const clock = new FakeClock();
+  const disk = new SlowDisk(clock);
+  disk.mkdir('/data/snap', 0o700);
+  const backend = open(disk, clock);
+  const random = new SeededRandom(7);
+  const model = new Model();
+  disk.fault = (op, path) => (op === 'sync' && path.includes('/index') ? 'EIO' : undefined);
+  for (let i = 0; !backend.stats.checkpointing; i++) {
+    expect(i).toBeLessThan(10_000);
+    const op = drawOp(random, model, { keys: 60, valueBytes: 300 });
+    model.apply(op);
+    drive(backend, op, model.index);
+    await turns(clock, 1);
+  }
+  let closed = false;
+  void backend.close().then(() => (closed = true));
+  for (let i = 0; i < 1000 && !closed; i++) await turns(clock, 1);
+  expect(closed).toBe(true);
+  disk.fault = () => undefined;
+  const again = open(disk, clock);
+  compare(again, model, random);
+  again.abandon();
+});

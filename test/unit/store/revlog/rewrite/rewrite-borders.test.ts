@@ -1,0 +1,81 @@
+// Which segments are rewritten, at the borders of each rule.
+import { expect, it } from 'vitest';
+import { chooseNextRewrite, type RewriteCandidate, planRewriteGroups } from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
+
+const segmentBytes = 6400;
+/** Files with these numbers of bytes in all, and dead. */
+const files = (...sizes: readonly (readonly [end: number, dead: number])[]): RewriteCandidate[] =>
+  sizes.map(([end, deadBytes], i) => ({ first: i + 1, last: i + 1, sealed: true, end, rowBytes: end, deadBytes }));
+/** Numbers of the files in each group. */
+const groupsOf = (list: readonly RewriteCandidate[], share = 0.5, before = Infinity): number[][] =>
+  planRewriteGroups(list, { segmentBytes, share, before }, () => false).map((group) => group.map((f) => f.first));
+
+it.each<[string, readonly (readonly [number, number])[], number[][]]>([
+  ['half of a segment is dead', [[6400, 3200]], [[1]]],
+  ['a byte less than half is dead', [[6400, 3199]], []],
+  ['a 64th of a segment is dead, and half of a small one', [[200, 100]], [[1]]],
+  ['a byte less than that is dead', [[198, 99]], []],
+  [
+    'a neighbour has an eighth of a segment',
+    [
+      [6400, 3200],
+      [800, 0],
+    ],
+    [[1, 2]],
+  ],
+  [
+    'a neighbour has a byte more',
+    [
+      [6400, 3200],
+      [801, 0],
+    ],
+    [[1]],
+  ],
+  [
+    'what lives fills one segment',
+    [
+      [6400, 3200],
+      [6400, 3200],
+    ],
+    [[1, 2]],
+  ],
+  [
+    'what lives is a byte too much for one segment',
+    [
+      [6400, 3200],
+      [6401, 3200.5],
+    ],
+    [[1], [2]],
+  ],
+  [
+    'a full one lies between',
+    [
+      [6400, 3200],
+      [6400, 0],
+      [6400, 3200],
+    ],
+    [[1], [3]],
+  ],
+  ['seven are small', Array.from({ length: 7 }, () => [800, 0] as const), []],
+  ['eight are small', Array.from({ length: 8 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
+  // Eight eighths are a segment; the ninth begins another group, which is too small.
+  ['nine are small', Array.from({ length: 9 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
+])('%s', (_, sizes, groups) => expect(groupsOf(files(...sizes))).toEqual(groups));
+
+it('only segments before a given one, and with any dead byte for a defragmentation', () => {
+  const list = files([6400, 6400], [6400, 6400], [6400, 6400]);
+  expect([1, 2, 3, 4].map((before) => groupsOf(list, 0.5, before))).toEqual([[], [[1]], [[1, 2]], [[1, 2, 3]]]);
+  expect(groupsOf(files([6400, 1], [6400, 0]), 0)).toEqual([[1]]);
+});
+
+it('on a full disk none without dead rows, for that gives nothing back', () => {
+  const small = files([300, 0], [400, 100], [500, 300]);
+  const spare = segmentBytes / 4;
+  expect(chooseNextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
+  // Of the two with dead rows the one with less to copy.
+  expect(chooseNextRewrite([small], segmentBytes, 799 + spare)).toEqual({ files: [small[2]], needed: 200 + spare });
+  expect(chooseNextRewrite([small], segmentBytes, 200 + spare).files).toEqual([small[2]]);
+  expect(chooseNextRewrite([small], segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
+  expect(chooseNextRewrite([small.slice(0, 1)], segmentBytes, 0)).toEqual({ files: undefined, needed: 300 + spare });
+  expect(chooseNextRewrite([], segmentBytes, spare)).toEqual({ files: [], needed: spare });
+});
