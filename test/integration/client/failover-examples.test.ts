@@ -69,8 +69,8 @@ it('the balancing client drops an instance that is cut off with the leader', asy
 });
 
 it.each([
-  ...['live-config.ts', 'failover-job.ts', 'balancing-client.ts', 'opentelemetry.ts'].map((file) => ['client.md', file]),
-  ...['vitest.test.mjs', 'jest.test.cjs', 'node.test.mjs'].map((file) => ['test-cluster.md', `testing/${file}`]),
+  ...['live-config.ts', 'failover-job.ts', 'balancing-client.ts', 'opentelemetry.ts'].map((file) => ['guides/client.md', file]),
+  ...['vitest.test.mjs', 'jest.test.cjs', 'node.test.mjs'].map((file) => ['guides/test-cluster.md', `testing/${file}`]),
 ])('%s shows %s as it is, in at most 15 lines', (page, file) => {
   const example = readFileSync(join(top, 'examples', file), 'utf8');
   expect(readFileSync(join(top, 'docs', page), 'utf8')).toContain(example);

@@ -14,9 +14,11 @@ export interface Block {
 /** Pages whose blocks are typed here. Runbooks are typed by their rehearsals, and `api` is made from comments. */
 export const pages: readonly string[] = [
   'README.md',
-  ...readdirSync(join(top, 'docs'))
-    .filter((f) => f.endsWith('.md'))
-    .map((f) => `docs/${f}`),
+  ...['tutorials', 'guides', 'reference', 'internals'].flatMap((part) =>
+    readdirSync(join(top, 'docs', part))
+      .filter((f) => f.endsWith('.md'))
+      .map((f) => `docs/${part}/${f}`),
+  ),
 ];
 
 export function blocksOf(page: string): Block[] {
